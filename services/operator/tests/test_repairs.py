@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from itertools import product
 from typing import Any
 
-import pytest
 from samples import OCI
 from world import Defect, Node, Weights, World, simulated
+from world.combinations import cases
 from world.damage import ADDED, Cache
 from world.files import Wear
 
@@ -31,17 +30,6 @@ SOURCES = {
     "oci": {"uri": OCI},
     "pvc": {"uri": "pvc://models/model"},
 }
-
-
-def cases(names: str, *choices: list[str], usual: list[str]) -> pytest.MarkDecorator:
-    """Parametrize with all combinations. Only a release runs those that are not `usual`."""
-    combinations = {" ".join(values): values for values in product(*choices)}
-    assert set(usual) <= combinations.keys()
-    marked = [
-        pytest.param(*values, marks=() if text in usual else pytest.mark.release)
-        for text, values in combinations.items()
-    ]
-    return pytest.mark.parametrize(names, marked)
 
 
 @asynccontextmanager

@@ -3,8 +3,8 @@
 from noctaya_kit.simulation.processes import simulated
 
 from world.kubernetes.state import GPU, Node, Pod
-from world.outside import Defect, Image, Weights
+from world.outside import Adapter, Defect, Image, Weights
 from world.programs.client import Answer
 from world.script import World
 
-__all__ = ["GPU", "Answer", "Defect", "Image", "Node", "Pod", "Weights", "World", "simulated"]
+__all__ = ["GPU", "Adapter", "Answer", "Defect", "Image", "Node", "Pod", "Weights", "World", "simulated"]

@@ -39,6 +39,10 @@ class Cache:
         """The paths of the files that a person has written."""
         return sorted(path for _, path, file in self._entries() if file.wear is Wear.PATCHED)
 
+    def adapters(self) -> set[str]:
+        """The names of the adapters' folders."""
+        return {path.split("/")[-2] for _, path, file in self._entries() if file.adapter}
+
     def empty(self) -> None:
         for disk in self.disks:
             disk.files.clear()

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
-from world.outside import Weights
+from world.outside import Adapter, Weights
 
 CONFIG = "config.json"
 KERNELS = "compiled-graph"
@@ -38,6 +38,11 @@ class File(NamedTuple):
     wear: Wear | None = None
     edited_at: float = float("inf")
     """When it was patched or cut."""
+    adapter: Adapter | None = None
+    base: str = ""
+    """The model that an adapter's configuration names."""
+    memo: tuple[str, str] = ("", "")
+    """What the prewarm agent was last asked to bring for a variant, and the digest that came of it."""
 
     @property
     def size(self) -> int:

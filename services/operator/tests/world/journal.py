@@ -52,3 +52,6 @@ class Journal:
     downloads: list[Work] = field(default_factory=list)
     """Those that have brought weights, and were completed."""
     hashes: list[Work] = field(default_factory=list)
+    adapter_lookups: list[Work] = field(default_factory=list)
+    early_removals: list[Work] = field(default_factory=list)
+    """Of adapters' folders that a running engine knew."""

@@ -1,4 +1,4 @@
-"""What exists outside the cluster: the images in registries, and the weights at their sources.
+"""What exists outside the cluster: the images in registries, and the weights and adapters at their sources.
 
 A name means nothing by itself. What is not listed here does not exist, and a test may add to the lists.
 """
@@ -27,6 +27,8 @@ class Defect(Enum):
 
 @dataclass(frozen=True, kw_only=True)
 class Image:
+    family: str = "vllm"
+    """Whose way with adapters it has."""
     pull_seconds: float = 5
     token: str = ""
     """What a pull Secret must hold; empty for a public image."""
@@ -42,6 +44,7 @@ class Weights:
     memory: int = GIB // 2
     """What the engine's container needs to load them."""
     context: int = 32768
+    width: int = 4096
     commit: str = "c0ffee00" * 5
     download_seconds: float = 60
     load_seconds: float = 20
@@ -49,6 +52,24 @@ class Weights:
     token: str = ""
     """What the source asks for; empty for public weights."""
     defect: Defect | None = None
+
+
+@dataclass(frozen=True)
+class Adapter:
+    """One version of a LoRA adapter, in whichever format its engine takes."""
+
+    source: str
+    training: int = 1
+    rank: int = 8
+    width: int = Weights.width
+    """Of the bases that it fits."""
+    is_broken: bool = False
+    """Whether its tensors have wrong names, so that vLLM ignores them."""
+    token: str = ""
+
+    @property
+    def commit(self) -> str:
+        return hashlib.sha256(repr(self).encode()).hexdigest()[:40]
 
 
 def _images() -> dict[str, Image]:
@@ -63,6 +84,8 @@ def _images() -> dict[str, Image]:
         "example.com/engine:500": Image(defect=Defect.ANSWERS_500),
         "example.com/engine:mute": Image(defect=Defect.NEVER_ANSWERS),
         "example.com/engine:fills-disk": Image(defect=Defect.FILLS_THE_DISK),
+        "example.com/llamacpp:1": Image(family="llamacpp"),
+        "example.com/sglang:1": Image(family="sglang"),
     }
 
 
@@ -70,7 +93,7 @@ def _sources() -> dict[str, Weights]:
     return {
         "hf://org/model": Weights(),
         "hf://org/new": Weights(),
-        "hf://org/other": Weights(),
+        "hf://org/other": Weights(width=2048),
         "hf://org/large": Weights(size=45 * GIB, download_seconds=900),
         "hf://org/slow": Weights(load_seconds=400),
         "hf://org/compiles": Weights(first_answer_seconds=150),
@@ -83,10 +106,23 @@ def _sources() -> dict[str, Weights]:
     }
 
 
+def _adapters() -> dict[str, list[Adapter]]:
+    adapters = [
+        Adapter("hf://org/sql"),
+        Adapter("hf://org/law"),
+        Adapter("hf://org/deep", rank=64),
+        Adapter("hf://org/narrow", width=2048),
+        Adapter("hf://org/private", token="hub-token"),
+    ]
+    return {each.source: [each] for each in adapters}
+
+
 @dataclass
 class Outside:
     images: dict[str, Image] = field(default_factory=_images)
     sources: dict[str, Weights] = field(default_factory=_sources)
+    adapters: dict[str, list[Adapter]] = field(default_factory=_adapters)
+    """The versions at each source, the oldest first."""
     down: set[str] = field(default_factory=set)
     """Holds `registry` or `hub` during an outage."""
     history: dict[tuple[str, str], Weights] = field(default_factory=dict)
@@ -101,6 +137,14 @@ class Outside:
             self.history[source, former.commit] = former
         commit = hashlib.sha256(former.commit.encode()).hexdigest()[:40]
         self.sources[source] = replace(former, commit=commit, defect=defect)
+
+    def retrain(self, source: str, *, is_broken: bool = False, rank: int = 0) -> Adapter:
+        versions = self.adapters[source]
+        last = versions[-1]
+        versions.append(
+            replace(last, training=last.training + 1, is_broken=is_broken, rank=rank or last.rank)
+        )
+        return versions[-1]
 
     def find(self, source: str, commit: str = "") -> Weights | None:
         """The weights of a commit; by default the newest."""

@@ -23,6 +23,7 @@ from world.keda import set_replicas
 from world.kubernetes.state import GPU, Pod
 from world.kubernetes.storage import disk_of, provision
 from world.machine import monotonic
+from world.outside import Adapter
 from world.programs.client import Answer
 from world.wiring import WiredCluster
 
@@ -123,7 +124,8 @@ class World(WiredCluster):
         response = (caller.status, caller.body.decode(), monotonic() - began)
         if caller.status == 200 and (origin := json.loads(caller.body).get("origin")):
             pod = self.state.history[origin["pod"] - 1]
-            return Answer(*response, pod=pod, source=origin["source"], commit=origin["commit"])
+            adapters = tuple(Adapter(**each) for each in origin["adapters"])
+            return Answer(*response, pod, origin["source"], origin["commit"], adapters)
         return Answer(*response)
 
     # Faults
@@ -182,6 +184,9 @@ class World(WiredCluster):
 
     def update(self, name: str = "chat") -> Object:
         return self.status(name).get("update", {})
+
+    def variants(self, name: str = "chat") -> dict[str, Object]:
+        return {each["name"]: each for each in self.status(name).get("variants", ())}
 
     def files(self, claim: str = "chat-cache") -> dict[str, File]:
         """The files on the disk of a PVC. A test may change them."""

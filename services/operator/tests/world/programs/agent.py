@@ -16,6 +16,7 @@ from world.kubernetes.containers import Container, Exit
 from world.kubernetes.state import amount
 from world.machine import monotonic, wall
 from world.outside import GIB, Weights
+from world.programs.adapters import adapters
 
 RETRY_LIMIT = "10m"
 HASHED_PER_SECOND = GIB
@@ -43,6 +44,8 @@ async def agent(container: Container) -> None:
             raise _done(weights)
         case "check":
             await _check(container)
+        case "adapters":
+            await adapters(container)
         case "wait":
             await _wait(container)
         case "follow-pull":

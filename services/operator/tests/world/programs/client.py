@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from world.kubernetes.state import Pod
+from world.outside import Adapter
 
 
 @dataclass(frozen=True)
@@ -18,6 +19,8 @@ class Answer:
     source: str = ""
     """Where the weights that answered are from."""
     commit: str = ""
+    adapters: tuple[Adapter, ...] = ()
+    """Those that were applied."""
 
     @property
     def ok(self) -> bool:
@@ -28,5 +31,6 @@ class Answer:
         return self.pod.image if self.pod else ""
 
     def __repr__(self) -> str:
-        what = f"{self.source} on {self.image}" if self.ok else self.text.strip()[:300]
+        applied = "".join(f" with training {each.training} of {each.source}" for each in self.adapters)
+        what = f"{self.source}{applied} on {self.image}" if self.ok else self.text.strip()[:300]
         return f"{self.status} after {self.seconds:.0f} s: {what}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 
 from noctaya_kit.simulation.connections import Connection
 from noctaya_operator.kube.objects import Object
@@ -15,6 +15,7 @@ from world.kubernetes.containers import Container, Evicted, Exit
 from world.kubernetes.state import Pod, amount
 from world.machine import monotonic
 from world.outside import Defect
+from world.programs.lora import BY_FAMILY, Lora, Refused
 
 IMPORT_SECONDS = 3
 STOP_SECONDS = 2
@@ -52,16 +53,18 @@ async def engine(container: Container, received: list[Received]) -> None:
     except _Damaged as ending:
         start.obstacle = ending.obstacle
         raise
+    lora = BY_FAMILY[image.family](container, model, container.values("--served-model-name") or [model])
     start.has_loaded = True
     port = int(container.value("--port", "8000"))
-    server = container.servers[port] = Engine(container, file, defect, received)
+    server = container.servers[port] = Engine(container, file, defect, lora, received)
     container.on_healthy(lambda asked, path: asked == port and path in {"", "/health", "/v1/models"})
     await server.serve()
 
 
 def _model_argument(container: Container) -> str:
     unnamed = [word for word in container.values("") if "/" in word]
-    return ["", *unnamed[:1], *container.values("--model"), *container.values("-m")][-1]
+    named = [value for flag in ("--model-path", "--model", "-m") for value in container.values(flag)]
+    return ["", *unnamed[:1], *named][-1]
 
 
 async def _find_weights(container: Container, model: str) -> File:
@@ -141,14 +144,14 @@ class Engine:
     """A loaded model. An answer takes the `seconds` of its request, and tells who gave it."""
 
     def __init__(
-        self, container: Container, file: File, defect: Defect | None, received: list[Received]
+        self, container: Container, file: File, defect: Defect | None, lora: Lora, received: list[Received]
     ) -> None:
         self.connections: list[Connection] = []
         self._container = container
         self._file = file
         self.defect = defect
         self._received = received
-        self._names = container.values("--served-model-name") or [_model_argument(container)]
+        self.lora = lora
         self._key = container.value("--api-key", container.env.get("VLLM_API_KEY", ""))
         self._warm_at: float | None = None
         self._ending = asyncio.get_running_loop().create_future()
@@ -184,19 +187,23 @@ class Engine:
             connection.reply(200, {})
         elif self._key not in {"", key}:
             connection.reply(401, {"error": "Unauthorized"})
-        elif path == "/v1/models":
-            connection.reply(200, {"object": "list", "data": [{"id": name} for name in self._names]})
+        elif path in (pages := self.lora.pages()):
+            connection.reply(200, pages[path])
         elif not body:
             connection.reply(404, {"detail": "Not Found"})
         else:
             members = json.loads(body) if body.startswith(b"{") else {}
             self._received.append(Received(self._container.pod, path, members, monotonic()))
-            connection.answering = self._container.state.spawn(self._infer(connection, members))
+            connection.answering = self._container.state.spawn(self._infer(connection, path, members))
 
-    async def _infer(self, connection: Connection, members: Object) -> None:
-        model = members.get("model", self._names[0])
-        if model not in self._names:
-            connection.reply(404, {"error": {"message": f"The model `{model}` does not exist."}})
+    async def _infer(self, connection: Connection, path: str, members: Object) -> None:
+        try:
+            adapters = self.lora.choose(path, members)
+        except Refused as refusal:
+            connection.reply(refusal.status, {"error": {"message": str(refusal)}})
+            return
+        except Exit as ending:
+            self._end(ending)
             return
         self._warm_at = self._warm_at or monotonic() + self._file.weights.first_answer_seconds
         await asyncio.sleep(max(0, self._warm_at - monotonic()) + members.get("seconds", 0.1))
@@ -216,4 +223,6 @@ class Engine:
                 }
                 origin = {"pod": self._container.pod.number, "source": self._file.source}
                 origin["commit"] = self._file.weights.commit
+                origin["adapters"] = list(map(asdict, adapters))
+                model = members.get("model", _model_argument(self._container))
                 connection.reply(200, {"model": model, "choices": [choice], "origin": origin})

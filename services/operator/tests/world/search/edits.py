@@ -40,6 +40,10 @@ def _mounting(**volume: Object) -> Object:
     return {"spec": mounts | {"volumes": [{"name": "extra", **volume}]}}
 
 
+def _variants(**repositories: str) -> list[Object]:
+    return [{"name": name, "adapter": {"uri": f"hf://org/{each}"}} for name, each in repositories.items()]
+
+
 _KEYS = [{"secretRef": {"name": name, "key": "key"}} for name in ("keys", "new-keys")]
 _FLAGS = [["--max-model-len", "8192"], ["--max-model-len", "65536"], ["--max-modle-len", "8192"]]
 _FLAGS += [["--trust-remote-code"]]
@@ -68,6 +72,14 @@ MEANINGFUL: dict[str, list[Any]] = {
     ],
     "model.source.secretRef": [{"name": "hub"}],
     "model.servedNames": [["assistant"]],
+    "variants": [
+        _variants(sql="sql"),
+        _variants(sql="sql", law="law"),
+        _variants(sql="law", law="sql"),
+        _variants(sql="sql", law="deep"),
+        _variants(sql="sql", law="narrow"),
+        [{"name": "exact", "overrides": {"temperature": 0}}],
+    ],
     "runtime.name": list(RUNTIMES),
     "runtime.argsOverride": _FLAGS,
     "resources.accelerators": [2, 4],

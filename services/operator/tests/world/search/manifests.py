@@ -76,6 +76,11 @@ def runtime_of(manifests: Manifests, service: str) -> Object:
     return manifests.get(name, {}) if name in RUNTIMES else {}
 
 
+def adapters_of(service: Object) -> dict[str, Object]:
+    """The variants that have an adapter, by name."""
+    return {each["name"]: each for each in field(service, "variants", ()) if "adapter" in each}
+
+
 def has_policy(service: Object) -> bool:
     return field(service, "updatePolicy", "Replace") != "Replace"
 

@@ -26,6 +26,16 @@ COOLING = 30 * MINUTE
 REST = 60 * MINUTE
 
 
+class VariantVisit(NamedTuple):
+    """What a check has seen of a name that has an adapter, or had one."""
+
+    name: str
+    answer: Answer
+    status: Object
+    is_good: bool
+    """Whether its source has only had working versions since the one named, for the base that answers."""
+
+
 @dataclass(kw_only=True)
 class Visit:
     """What a check has seen of one service."""
@@ -53,6 +63,7 @@ class Visit:
     """The one that the manifests call for."""
     with_other_keys: list[Answer]
     by_model_name: Answer | None
+    variants: list[VariantVisit]
     last_start: Start | None
     has_another_node: bool
     """Whether a node with working GPUs is free, and can reach its PVC."""
@@ -90,6 +101,8 @@ class Rest:
     """Its manifests so far. The last one holds."""
     weights: list[set[str]]
     """The sources of those on each of its own disks."""
+    adapters: set[str]
+    """The folders on those disks."""
     was_switched_awake: bool
     """Whether it had a replica when its source was last edited."""
     was_degraded: bool
@@ -104,6 +117,7 @@ class Request:
     step: int
     """The one during which it ended."""
     name: str
+    model: str | None
     sent_at: float
     answer: Answer
     pod: Pod | None

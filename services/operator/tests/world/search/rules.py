@@ -32,6 +32,7 @@ from world.search.record import RECOVERY, REST, Broken, Record, Rest
 from world.search.repairs import repairs_do_no_harm
 from world.search.stage import play
 from world.search.story import Story
+from world.search.variants import adapters_keep_their_names
 
 GPU_SHARE_AT_REST = 0.4
 """Enough for one further try of a failed update."""
@@ -57,7 +58,7 @@ def broken_rules(story: Story, *, busy: bool = True, trace: bool = False) -> lis
             Broken("4. the status is green before an update was tried", step, name, "for helm --wait")
         )
     found += [*answers_are_finished(record), *working_replicas_stay(record), *repairs_do_no_harm(record)]
-    return [*found, *comes_to_rest(record, len(story.steps))]
+    return [*found, *adapters_keep_their_names(record), *comes_to_rest(record, len(story.steps))]
 
 
 # The rules

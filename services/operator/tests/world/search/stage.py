@@ -18,7 +18,17 @@ from world.kubernetes.state import condition
 from world.machine import monotonic
 from world.programs.engine import Engine
 from world.search.keys import OPEN, key_in, possible_keys
-from world.search.manifests import GATEWAY, KINDS, RUNTIMES, SERVICES, Manifests, changed, field, minimal
+from world.search.manifests import (
+    GATEWAY,
+    KINDS,
+    RUNTIMES,
+    SERVICES,
+    Manifests,
+    adapters_of,
+    changed,
+    field,
+    minimal,
+)
 from world.search.record import (
     COOLING,
     MINUTE,
@@ -31,6 +41,7 @@ from world.search.record import (
     Request,
     Rest,
     Stop,
+    VariantVisit,
     Visit,
 )
 from world.search.sites import SECRETS, SITES, furnish
@@ -151,6 +162,19 @@ class Stage:
         manifests = self._versions[-1]
         await self.apply(manifests | {name: changed(manifests[name], changes)})
 
+    async def retrain(self, name: str, variant: str, how: str) -> None:
+        """An adapter gets a `good`, a `broken` or a `larger` version, and its owner asks for that."""
+        outside = self._world.outside
+        service = self._versions[-1][name]
+        entry = adapters_of(service).get(variant)
+        if entry is None or entry["adapter"]["uri"] not in outside.adapters:
+            return
+        rank = 128 if how == "larger" else 0
+        adapter = outside.retrain(entry["adapter"]["uri"], is_broken=how == "broken", rank=rank)
+        edited = entry | {"version": str(adapter.training)}
+        variants = [edited if each is entry else each for each in field(service, "variants")]
+        await self.edit(name, {"variants": variants})
+
     async def undo(self) -> None:
         """Apply the manifests that the story began with."""
         await self.apply(self._versions[0])
@@ -175,7 +199,10 @@ class Stage:
     # Clients
 
     def send(self, name: str, seconds: float) -> None:
-        self._sent.append(self._world.state.spawn(self._request(name, seconds)))
+        """Ask the model, and briefly each of its adapters."""
+        spawn = self._world.state.spawn
+        self._sent.append(spawn(self._request(name, seconds)))
+        self._sent += [spawn(self._request(name, 1, each)) for each in adapters_of(self._versions[-1][name])]
 
     async def ask(self, name: str) -> Answer:
         """Wait for an answer. Where the owner has cold requests rejected, the client tries again."""
@@ -190,18 +217,26 @@ class Stage:
     async def pause(self, seconds: float) -> None:
         await self._world.settle(seconds)
 
-    async def _request(self, name: str, seconds: float) -> Answer:
+    async def _request(self, name: str, seconds: float, model: str | None = None) -> Answer:
         world = self._world
         user = str(next(world.state.numbers))
         sent_at = monotonic()
         is_asleep = _sleeps_well(world.status(name))
-        answer = await world.ask(name, key=self._key(name), user=user, seconds=seconds, patience=PATIENCE)
+        answer = await world.ask(
+            name, model=model, key=self._key(name), user=user, seconds=seconds, patience=PATIENCE
+        )
         if self._trace:
-            note(f"{name} answers {answer}")
+            note(f"{model or name} answers {answer}")
         pod = next((each.pod for each in world.received if each.body.get("user") == user), None)
         self.record.requests.append(
             Request(
-                step=self.step, name=name, sent_at=sent_at, answer=answer, pod=pod, found_it_asleep=is_asleep
+                step=self.step,
+                name=name,
+                model=model,
+                sent_at=sent_at,
+                answer=answer,
+                pod=pod,
+                found_it_asleep=is_asleep,
             )
         )
         return answer
@@ -419,7 +454,32 @@ class Stage:
             key=self._key(name),
             with_other_keys=await self._try_other_keys(name),
             by_model_name=await self._ask_by_model_name(name) if pod else None,
+            variants=await self._visit_variants(name, answers[-1]),
         )
+
+    async def _visit_variants(self, name: str, base: Answer) -> list[VariantVisit]:
+        if not (base.ok and base.pod.labels[names.LABEL_LLMSERVICE] == name):
+            return []
+        visits = []
+        for variant in sorted(
+            {each for manifests in self._versions for each in adapters_of(manifests[name])}
+        ):
+            is_good = self._is_good(adapters_of(self._versions[-1][name]).get(variant), base)
+            if is_good and self._world.variants(name).get(variant, {}).get("state") != "Ready":
+                await self.pause(RECOVERY)
+                await self.ask(name)
+            answer = await self._request(name, 1, variant)
+            await self.pause(10)
+            visits.append(VariantVisit(variant, answer, self._world.variants(name).get(variant, {}), is_good))
+        return visits
+
+    def _is_good(self, entry: Object | None, base: Answer) -> bool:
+        outside = self._world.outside
+        if entry is None or entry["adapter"]["uri"] not in outside.adapters:
+            return False
+        versions = outside.adapters[entry["adapter"]["uri"]][int(entry.get("version", "1")) - 1 :]
+        width = outside.sources[base.source].width
+        return all(each.width == width and not each.is_broken for each in versions)
 
     def _has_another_node(self, name: str) -> bool:
         state = self._world.state
@@ -457,6 +517,7 @@ class Stage:
                 name=name,
                 services=[each[name] for each in self._versions],
                 weights=self._weights(name),
+                adapters=world.cache(name).adapters(),
                 was_switched_awake=self._switched_awake.get(name, False),
                 was_degraded=name in self._degraded,
                 gpu_seconds=world.gpu_seconds(name) - before[name],

@@ -44,6 +44,7 @@ _SERVICE_FEATURES: list[list[Changes]] = [
     [{}, {}, {"endpoint.authentication": MEANINGFUL["authentication"][0]}],
     [{}, {"cache.kernels": True}],
     [{}, {}, {}, {"runtime.argsOverride": ["--trust-remote-code"]}],
+    [{}, {}, *({"variants": each} for each in MEANINGFUL["variants"][:2])],
 ]
 _RUNTIME_FEATURES: list[list[Changes]] = [
     [{}, {"lifecycle.preStopDrain": True, "lifecycle.engineDrains": True}],
@@ -137,6 +138,15 @@ def _damage_round(draw: st.DrawFn, services: list[str]) -> list[Step]:
 
 
 @st.composite
+def _adapter_round(draw: st.DrawFn, name: str) -> list[Step]:
+    """Draw a change of adapters, with requests right behind it."""
+    edits = [{"variants": each} for each in (None, *MEANINGFUL["variants"])]
+    change = _step("retrain", [name], ["sql"], ["good", "broken", "larger"]) | _step("edit", [name], edits)
+    before = _everyday([name]) | _step("pause", [LONG_OUTAGE])
+    return [draw(before), draw(change), ("send", name, 1)]
+
+
+@st.composite
 def stories(draw: st.DrawFn, length: int = STEPS) -> Story:
     """Most rounds end with an undo, since one lasting mistake would excuse every later failure."""
     services = list(SERVICES[: draw(st.sampled_from([1, 1, 1, 2]))])
@@ -156,6 +166,9 @@ def stories(draw: st.DrawFn, length: int = STEPS) -> Story:
     manifests = first_manifests(story)
     favourites = [draw(st.sampled_from(list(MEANINGFUL))) for _ in range(4)]
     while len(story.steps) < length:
+        for name in services:
+            if "variants" in objects[name]:
+                story.steps.extend(draw(_adapter_round(name)))
         if draw(st.booleans()):
             story.steps.extend([*draw(_damage_round(services)), ("check",)])
         story.steps.extend(draw(_round(manifests, services, favourites)))
