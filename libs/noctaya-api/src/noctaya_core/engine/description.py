@@ -83,6 +83,9 @@ class Model:
     hidden_size: int = 0
     feed_forward: int = 0
     """The widest feed-forward layer that a token passes: a dense one, or its experts together."""
+    experts: int = 0
+    """In each layer of a checkpoint that is a mixture."""
+    expert_width: int = 0
     vocabulary: int = 0
     chat_template: str = ""
     response_template: Mapping[str, Any] = field(default_factory=dict, hash=False)
@@ -96,6 +99,8 @@ class Model:
     """LoRA adapters in the model's folder, without which the weights are another model."""
     adapters: int = 0
     """Size of the adapters that the engine loads with it."""
+    adapter_slots: int = 0
+    """How many adapters of variants it has room for at once; 0 leaves that to their rank."""
     draft: "Model | None" = None
     """The smaller model that guesses tokens for it, with weights and a cache of its own."""
     is_imported: bool = False

@@ -10,9 +10,11 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_core.engine.description import Build, Format, Model
 from noctaya_core.engine.families import FAMILIES
+from noctaya_core.engine.settings import CommandLine
 from noctaya_core.standby.plan import memory_flag
 
 from noctaya_cli.errors import ModelUnavailable, OptionError
+from noctaya_cli.fit.adapters import with_variant_adapters
 from noctaya_cli.models.describe import describe
 from noctaya_cli.models.describe.checkpoint import checkpoint_format
 from noctaya_cli.models.engines import GGUF_FAMILIES, PROGRAMS, install_command
@@ -58,8 +60,15 @@ def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
     usable = _installed(spec, found, target) if target.is_machine else _with_standby(spec, found, target)
     # Arguments are written for one engine, so they rule out falling back to another.
     has_one = spec.engine_args and not spec.runtime
-    added = (spec.companions or Companions()).added_to
-    return {family: added(found[family]) for family in (usable[:1] if has_one else usable)}
+    chosen = usable[:1] if has_one else usable
+    return {family: _with_companions(found[family], family, spec) for family in chosen}
+
+
+def _with_companions(model: Model, family: Family, spec: ModelSpec) -> Model:
+    """Add what the engine loads beside the weights."""
+    companions = spec.companions or Companions()
+    sizes = [companions.variant_files.get(each.adapter, 0) for each in spec.variants if each.adapter]
+    return with_variant_adapters(companions.added_to(model), family, CommandLine(spec.engine_args), sizes)
 
 
 def may_load(family: Family, spec: ModelSpec) -> bool:

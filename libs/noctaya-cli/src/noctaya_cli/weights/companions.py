@@ -1,9 +1,9 @@
 """The files that an engine's arguments name: draft models, adapters, projectors and the `--config` file."""
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -40,6 +40,8 @@ class Companions:
     projector: int | None = None
     """None if the command line leaves the model's own."""
     adapters: int = 0
+    variant_files: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False)
+    """The sizes of the variants' adapters, by path. A change of these alone is no reason for a new plan."""
     draft: Model | None = None
     notes: tuple[str, ...] = ()
 
@@ -54,12 +56,13 @@ class Companions:
         )
 
 
-def read_companions(line: CommandLine) -> Companions:
+def read_companions(line: CommandLine, variant_paths: Iterable[Path] = ()) -> Companions:
     """Measure the files on this machine that a command line names. The engine reports a bad path."""
     projector = _size(line.value(_PROJECTOR)) if line.has(_PROJECTOR) or line.has(_NO_PROJECTOR) else None
     swapped = (_json_field(each, "path") or each.rpartition("=")[2] for each in line.values(_NAMED_ADAPTERS))
     adapters = sum(map(_size, _adapter_paths(line))) + max(map(_size, swapped), default=0)
-    found = Companions(projector=projector, adapters=adapters)
+    variant_files = {path: _size(path) for path in map(str, variant_paths)}
+    found = Companions(projector=projector, adapters=adapters, variant_files=variant_files)
     names = (*map(line.value, _DRAFTS), _json_field(line.value(_DRAFT_SETTINGS), "model"))
     if not (name := next(filter(None, names), "")):
         return found

@@ -13,6 +13,7 @@ from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
 from pydantic import JsonValue
 
+from noctaya_core.engine.adapters import VLLM_SLOTS
 from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
 from noctaya_core.engine.families import _chat_formats, _pytorch
 from noctaya_core.engine.families._chat_formats import Parsers
@@ -199,6 +200,8 @@ def _size(model: Model, choice: Choice, line: CommandLine) -> Launch:
     if choice.context_is_minimum and (is_auto or (choice.build.version or _CHECKED) >= _AUTO_CONTEXT_SINCE):
         args, choice = line.default(_SIZING.context, "auto"), replace(choice, context=0)
     args += _pytorch.sizing_args(_SIZING, model, choice, line)
+    if model.adapter_slots:
+        args += line.default(VLLM_SLOTS, model.adapter_slots)
     if choice.devices:
         return Launch(args=args + (line.default(_CACHE, choice.cache) if choice.cache else ()))
     # Compiling takes minutes on CPUs.

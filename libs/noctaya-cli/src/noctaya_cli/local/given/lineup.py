@@ -336,10 +336,11 @@ def _read_again(spec: ModelSpec) -> ModelSpec:
 
 def with_named_files(spec: ModelSpec) -> ModelSpec:
     """Look up the files that a model's arguments and variables name."""
-    if not (spec.engine_args or spec.env):
+    if not (spec.engine_args or spec.env or spec.has_adapters):
         return spec
     config = config_arguments(spec.engine_args)
-    companions = read_companions(CommandLine((*(config or ()), *spec.engine_args), spec.env))
+    line = CommandLine((*(config or ()), *spec.engine_args), spec.env)
+    companions = read_companions(line, spec.adapter_claims.values())
     return replace(spec, config_args=config, companions=companions)
 
 

@@ -100,6 +100,8 @@ def describe_checkpoint(listing: ModelListing, stored: Format, *, name: str) -> 
         heads=config.count(*HEAD_KEYS),
         hidden_size=config.count(*WIDTH_KEYS),
         feed_forward=max(used_experts, config.count("intermediate_size", "n_inner", "d_ff", "hidden_dim")),
+        experts=config.count(*_EXPERT_KEYS),
+        expert_width=config.count("moe_intermediate_size", "intermediate_size"),
         vocabulary=config.count("vocab_size"),
         chat_template=listing.chat_template,
         response_template=template if isinstance(template, dict) else {},
