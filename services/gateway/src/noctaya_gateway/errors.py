@@ -392,6 +392,12 @@ class ActivationFailed(_NotYet):
     status, code, reason = 503, "activation_failed", "activation_failed"
 
 
+class VariantUnavailable(GatewayError):
+    """A variant's adapter has failed or has not come in time, or its entry is not valid (503)."""
+
+    status, code = 503, "variant_unavailable"
+
+
 class BackendUnavailable(GatewayError):
     """The backend could not be reached or broke off before it answered (502)."""
 

@@ -92,6 +92,7 @@ class GatewaySettings(BaseSettings, ServiceSettings):
     engine_file: Path | None = Field(
         None, description="file with the names and settings of the engine that runs now; for one service"
     )
+    variants_file: Path | None = Field(None, description="file with the table of variants; for one service")
     services_dir: Annotated[Path, AfterValidator(_folder)] | None = Field(
         None,
         description="folder with a document for each of many services; the settings of one service are then "

@@ -153,7 +153,13 @@ def _one_service(
     service.turn.on_expiry = partial(context.end_for_turn, service)
     if peers is not None:
         peers.follow(service)
-    services = SingleService(service, supervisor, tls=service.pool.tls, engine_file=settings.engine_file)
+    services = SingleService(
+        service,
+        supervisor,
+        tls=service.pool.tls,
+        engine_file=settings.engine_file,
+        variants_file=settings.variants_file,
+    )
     # Either side brings about 10 MB of libraries that the other has no use for.
     if settings.demand_aggregator_url:
         from noctaya_gateway.reports.reporter import OneService  # noqa: PLC0415

@@ -1,4 +1,4 @@
-"""Which model a request names in its body: JSON, compressed JSON or a form.
+"""Which model a request names in its query, or in its body: JSON, compressed JSON or a form.
 
 A JSON body that came in one piece is decoded by msgspec, which skips all but `model`. Every other body is
 read by a MemberReader while it arrives.
@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
+from urllib.parse import quote, unquote_to_bytes
 
 import msgspec
 
@@ -17,6 +18,7 @@ from noctaya_gateway.errors import ModelRequired
 
 SYNTAX_LIMIT = 64 * 1024
 """Bytes of a body in which the place of a syntax error is looked for."""
+_MODEL_FIELD = b"model="
 
 
 class _Named(msgspec.Struct, gc=False):
@@ -118,3 +120,25 @@ def syntax_error(body: Body) -> str:
         except ValueError as error:
             return f"The body is not valid JSON: {error}."
     return ""
+
+
+def query_model(target: bytes) -> str:
+    """The value of the last parameter `model` in the query of `target`; empty without one."""
+    if b"?" not in target:
+        return ""
+    fields = target.partition(b"?")[2].split(b"&")
+    value = next((field for field in reversed(fields) if field.startswith(_MODEL_FIELD)), _MODEL_FIELD)[
+        len(_MODEL_FIELD) :
+    ]
+    return unquote_to_bytes(value.replace(b"+", b" ")).decode("utf-8", "replace")
+
+
+def with_query_model(target: bytes, name: str) -> bytes:
+    """`target` with `name` as the value of each parameter `model`; every other byte stays as it is."""
+    path, _, query = target.partition(b"?")
+    renamed = _MODEL_FIELD + quote(name, safe="").encode()
+    return (
+        path
+        + b"?"
+        + b"&".join(renamed if field.startswith(_MODEL_FIELD) else field for field in query.split(b"&"))
+    )

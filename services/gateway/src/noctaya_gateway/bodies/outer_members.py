@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import json
+from typing import Any
+
 import msgspec
 
-from noctaya_gateway.bodies.members import MEMBER_LIMIT, NO_OBJECT
+from noctaya_gateway.bodies.members import BYTE_ORDER_MARK, MEMBER_LIMIT, NO_OBJECT
+from noctaya_gateway.bodies.renamed_request import PLAIN_LIMIT
 from noctaya_gateway.errors import BadRequest
 
 
@@ -36,3 +40,18 @@ def read_members(data: bytes) -> dict[str, msgspec.Raw]:
     except msgspec.ValidationError:
         raise BadRequest(NO_OBJECT) from None
     return {name.text: value for name, value in members.items()}
+
+
+def read_object(data: bytes) -> dict[str, Any]:
+    """Do as `read_members`, but take a byte order mark and half a character too. Raises only BadRequest."""
+    data = data.removeprefix(BYTE_ORDER_MARK)
+    try:
+        try:
+            return read_members(data)
+        except msgspec.DecodeError:
+            if len(data) > PLAIN_LIMIT:
+                raise
+        mended = json.dumps(json.loads(data), ensure_ascii=False)
+        return read_members(mended.encode(errors="replace"))
+    except (ValueError, RecursionError, msgspec.MsgspecError) as error:
+        raise BadRequest(f"The body is not valid JSON: {error}.") from None

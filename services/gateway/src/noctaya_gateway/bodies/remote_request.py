@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import re
 import secrets
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 import msgspec
@@ -36,7 +36,7 @@ _REFUSED_FIELDS: Final = re.compile(
 Servers that are written in Go ignore the case of a name."""
 _UNSET: Final = (b"null", b"false", b"[]", b"{}", b'""')
 
-_BOUNDARY: Final = re.compile(rb'multipart/form-data\s*;.*?\bboundary="?([^";]+)', re.IGNORECASE)
+FORM_BOUNDARY: Final = re.compile(rb'multipart/form-data\s*;.*?\bboundary="?([^";]+)', re.IGNORECASE)
 _FIELD_HEAD: Final = re.compile(
     rb'^content-disposition: *form-data; *name="?([-\w.\[\]]+)"?(?=[;\r])(?:; *filename="([^"\r\n]*)")?',
     re.IGNORECASE | re.MULTILINE,
@@ -62,8 +62,8 @@ def remote_request(request: Request, parts: Sequence[bytes], model: str) -> tupl
     headers = {name.lower(): value.strip() for name, _, value in pairs}
     if headers.get(b"content-encoding", b"").lower() not in (b"", b"identity"):
         parts = inflate(parts, PLAIN_LIMIT)
-    if boundary := _BOUNDARY.match(headers.get(b"content-type", b"")):
-        content_type, body = _form(b"".join(parts), boundary[1], model)
+    if boundary := FORM_BOUNDARY.match(headers.get(b"content-type", b"")):
+        content_type, body = rewrite_form(b"".join(parts), boundary[1], model, _passes)
     else:
         content_type, body = b"application/json", _document(parts, model)
     passed = ((name.lower(), value.strip()) for name, _, value in pairs)  # a header may come several times
@@ -83,7 +83,10 @@ def _document(parts: Sequence[bytes], model: str) -> bytes:
     return msgspec.json.encode({"model": model, **kept})
 
 
-def _form(body: bytes, boundary: bytes, model: str) -> tuple[bytes, bytes]:
+def rewrite_form(
+    body: bytes, boundary: bytes, model: str, passes: Callable[[str, bytes], bool]
+) -> tuple[bytes, bytes]:
+    """Write a form anew, with `model` and each other field that `passes`. Return its type and its bytes."""
     *fields, end = (b"\r\n" + body).split(b"\r\n--" + boundary, FIELD_LIMIT + 1)
     if not (fields and end.startswith(b"--")):
         raise BadRequest(f"The form ends early, or has more than {FIELD_LIMIT:,} fields.")
@@ -94,7 +97,7 @@ def _form(body: bytes, boundary: bytes, model: str) -> tuple[bytes, bytes]:
         head, _, value = field.partition(b"\r\n\r\n")
         if (found := _FIELD_HEAD.search(head + b"\r")) is None:
             raise BadRequest("A field of the form has no plain name.")
-        if _passes(found[1].decode(), value):
+        if found[1] != b"model" and passes(found[1].decode(), value):
             written.append(start % found[1])
             if found[2] is not None:
                 written.append(b'; filename="%b"' % found[2].replace(b"\\", b"_"))

@@ -89,6 +89,8 @@ class ModelList:
         """Use other configured names. The catalogue of another model or engine is forgotten."""
         if (names.served, backend_url) != (self.names.served, self._backend_url):
             self.catalogue = None
+        elif self.catalogue is not None:
+            self.catalogue = _only_declared(self.catalogue, names)
         self._backend_url = backend_url
         self._use(names)
 
@@ -101,6 +103,7 @@ class ModelList:
 
     def learn(self, catalogue: Catalogue) -> None:
         """Use what was read from the engine."""
+        catalogue = _only_declared(catalogue, self.names)
         former, self.catalogue = self.catalogue or Catalogue(), catalogue
         if (list(former.entries), former.ollama_version) != (
             list(catalogue.entries),
@@ -134,10 +137,14 @@ class ModelList:
 
     def _is_other_model(self, name: str) -> bool:
         main = self.names.main
-        return self.has_several and self.names.for_engine(name) not in (main, other_spelling(main))
+        if not self.has_several or self.names.variant(name):
+            return False
+        return self.names.for_engine(name) not in (main, other_spelling(main))
 
     def about(self, name: str) -> ModelDescription:
         """Describe the model that a client calls `name`. Its engine knows the context best."""
+        if self.names.variants and self.names.variant(name):
+            name = self.names.main
         known, entry = self.description, self.entry(name)
         if self._is_other_model(name):
             known = ModelDescription(engine=known.engine, sleep_after=known.sleep_after)
@@ -172,6 +179,8 @@ class ModelList:
         if catalogue is None:
             return self._stated
         engine_name = names.for_engine(name)
+        if engine_name in names.variants and engine_name != names.main:
+            return replace(self.entry(names.main), members={}, loaded={})
         adapter = engine_name.removeprefix(names.main + names.separator) if names.separator else engine_name
         if (entry := catalogue.get(engine_name) or catalogue.get(adapter)) is not None:
             return entry
@@ -241,6 +250,19 @@ class ModelList:
         has_all_names = self.names.served or self.catalogue is not None
         if has_all_names and not self.names.knows_in_any_case(name):
             raise _not_served(name)
+
+
+def _only_declared(catalogue: Catalogue, names: ModelNames) -> Catalogue:
+    """Leave out the engine's names for the adapters of variants, also those of earlier versions."""
+    if not names.has_adapters:
+        return catalogue
+    declared = {*names.served, *names.listed, *names.of_flags}
+    entries = {
+        name: entry
+        for name, entry in catalogue.entries.items()
+        if name not in names.folders and (name in declared or not entry.members.get("parent"))
+    }
+    return replace(catalogue, entries=entries)
 
 
 def _not_served(name: str) -> ModelNotFound:

@@ -5,13 +5,16 @@ from __future__ import annotations
 import enum
 import json
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import filterfalse
+
+from noctaya_api.messages.variants import VariantTable
 
 from noctaya_gateway.catalogue.patterns import Patterns, is_pattern
 from noctaya_gateway.client.request import SAFE_METHODS, Request
 from noctaya_gateway.client.responses import Reply, json_reply
+from noctaya_gateway.variants.parameters import Variant
 
 LIST_PATH = b"/v1/models"
 LATEST = ":latest"
@@ -22,6 +25,8 @@ quoted = json.JSONEncoder(ensure_ascii=False).encode
 
 CHECK_PATHS = frozenset((b"/", b"/health", b"/v1/health", b"/ping"))
 """Where load balancers and uptime checks ask by default."""
+UNREAD_TABLE = VariantTable(had_adapters=True)
+"""Stands for a table of variants that has not come yet. Any unknown name may be an adapter's."""
 
 
 class State(enum.StrEnum):
@@ -49,6 +54,11 @@ def _in_both_spellings(names: dict[str, str]) -> dict[str, str]:
     return {other_spelling(name): value for name, value in names.items()} | names
 
 
+def table_in_force(table: VariantTable) -> VariantTable | None:
+    """Return None for a table that changes nothing, so that requests are spared its checks."""
+    return table if table.variants or table.had_adapters else None
+
+
 @dataclass(frozen=True)
 class ModelNames:
     """The names of a service's models, for clients and for the engine."""
@@ -69,6 +79,39 @@ class ModelNames:
     """The one of them that is taken for the main model, if `served` is empty and they lack `listed[0]`."""
     listed_as: tuple[str, ...] = ()
     """The only names of the main model in the lists of models; empty for all. The others still answer."""
+    table: VariantTable | None = field(default=None, hash=False)
+    """None for a service without variants."""
+
+    @cached_property
+    def variants(self) -> dict[str, Variant]:
+        """The variants by their names."""
+        return {} if self.table is None else {entry.name: Variant(entry) for entry in self.table.variants}
+
+    @cached_property
+    def has_adapters(self) -> bool:
+        """Whether a replica may have the adapter of a variant."""
+        return self.table is not None and self.table.has_adapters
+
+    @cached_property
+    def engine(self) -> str:
+        """The family of the engine that the variants are for."""
+        return "" if self.table is None else self.table.engine
+
+    @cached_property
+    def folders(self) -> dict[str, str]:
+        """The name of the variant for each folder of an adapter."""
+        adapters = ((name, each.adapter) for name, each in self.variants.items() if each.adapter)
+        return {folder: name for name, adapter in adapters for folder in adapter.folders}
+
+    @property
+    def of_flags(self) -> tuple[str, ...]:
+        """The further names that the owner has given the engine in its flags."""
+        return () if self.table is None else self.table.declared
+
+    def variant(self, asked: str) -> Variant | None:
+        """Find the variant that a client calls `asked`. No pattern takes it in another letter case."""
+        name = self._engine_names.get(asked) or self._by_lower_case.get(asked.lower(), "")
+        return self.variants.get(name)
 
     def shown(self, ids: Collection[str]) -> list[str]:
         """Choose those of `ids` that the lists show. Further models of the engine, such as adapters, stay."""
@@ -99,21 +142,24 @@ class ModelNames:
 
         own = [name for name in (*self.own, *self.listed) if name not in self.learned]
         for_main = _in_both_spellings(dict.fromkeys((*own, *filterfalse(is_pattern, self.aliases)), main))
+        learned = models((*self.learned, *self.of_flags))
+        # A variant keeps its name until its replica is known.
+        variants = _in_both_spellings({name: name for name in self.variants})
         if self.served:
-            return models(self.learned) | for_main | models(self.served)
+            return learned | for_main | models(self.served) | variants
         # The main model is a guess then, so a name that the engine lists keeps its own weights.
-        return for_main | models(self.learned) | {main: main}
+        return for_main | learned | {main: main} | variants
 
     @cached_property
     def ids(self) -> tuple[str, ...]:
-        """The names in the list of models, each in one spelling: configured ones, the engine's, aliases."""
+        """The names in the list of models, each in one spelling: configured ones, the engine's, the rest."""
         aliases = tuple(filterfalse(is_pattern, self.aliases))
         configured = {*self.listed, *aliases, *map(self.for_engine, self.served)}
         learned = [name for name in self.learned if configured.isdisjoint((name, other_spelling(name)))]
         # Some clients take the first entry, so that is one which the engine has confirmed.
         confirmed = self.listed and {self.listed[0], other_spelling(self.listed[0])} & set(self.learned)
         models = (*self.listed, *learned) if confirmed else (*learned, *self.listed)
-        return tuple(dict.fromkeys((*models, *aliases)))
+        return tuple(dict.fromkeys((*models, *aliases, *self.variants)))
 
     @cached_property
     def differ(self) -> bool:
@@ -145,7 +191,8 @@ class ModelNames:
         """The engine's name for what a client calls `asked`."""
         if (name := self._engine_names.get(asked)) is not None:
             return name
-        if (name := self._by_lower_case.get(asked.lower())) is not None and not self.knows(asked):
+        name = self._by_lower_case.get(asked.lower())
+        if name is not None and (name in self.variants or not self.knows(asked)):
             return name
         if self.separator and asked.startswith(self.main + self.separator):
             return asked  # an unknown adapter, which the base weights must not stand in for

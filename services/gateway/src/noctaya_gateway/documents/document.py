@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from noctaya_api.messages.variants import VariantTable
+
 from noctaya_gateway.services.settings import ServiceSettings
 
 
@@ -32,6 +34,7 @@ class ServiceDocument:
     """It moves to another gateway: served until its document goes, but no longer listed."""
     catch_all: bool = False
     """While it is the only service that is not leaving, it gets every request, whatever that names."""
+    variants: VariantTable | None = field(default=None, hash=False)
     settings: ServiceSettings
     place: str = field(default="", compare=False)
     """`file:line` of the document."""
@@ -40,6 +43,11 @@ class ServiceDocument:
     def key(self) -> str:
         """`namespace/name`, which identifies the service."""
         return f"{self.namespace}/{self.name}"
+
+    @property
+    def variant_names(self) -> tuple[str, ...]:
+        """The names of its variants."""
+        return () if self.variants is None else tuple(variant.name for variant in self.variants.variants)
 
     @property
     def public_models(self) -> tuple[str, ...]:

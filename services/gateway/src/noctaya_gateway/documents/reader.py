@@ -18,13 +18,16 @@ from functools import partial
 from typing import Annotated, Any, Final
 
 from noctaya_api import names
+from noctaya_api.messages.variants import VariantTable
 from noctaya_service.process.secret_file import numbered_lines
 from noctaya_service.process.settings import ListenAddress
 from noctaya_service.text.yaml_documents import YamlError, read_documents
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationError
 from pydantic.alias_generators import to_camel
+from pydantic_core import from_json
 
 from noctaya_gateway.backends.discovery import NO_ENDPOINTS
+from noctaya_gateway.catalogue.model_names import table_in_force
 from noctaya_gateway.catalogue.patterns import LONGEST_NAME
 from noctaya_gateway.documents.document import Problem, ServiceDocument
 from noctaya_gateway.documents.hosts import parse_host
@@ -194,6 +197,16 @@ def _ranks(value: object) -> dict[str, int]:
     return {str(alias).strip(): int(rank) for alias, rank in value.items()}
 
 
+def _decoded(value: object) -> object:
+    return from_json(value) if isinstance(value, str) else value
+
+
+def _table(table: VariantTable) -> VariantTable:
+    if len(_names(tuple(variant.name for variant in table.variants))) < len(table.variants):
+        raise ValueError("two variants have the same name")
+    return table
+
+
 _Names = Annotated[Listed, AfterValidator(_names)]
 
 
@@ -211,6 +224,7 @@ class _Fields(ServiceSettings):
     listen_addr: ListenAddress = ""
     leaving: bool = False
     catch_all: bool = False
+    variants: Annotated[VariantTable, BeforeValidator(_decoded), AfterValidator(_table)] | None = None
 
 
 _SETTINGS: Final = (*ServiceSettings.model_fields, "listen_addr")
@@ -280,6 +294,7 @@ def _service(
         listen_addr=fields.listen_addr,
         leaving=fields.leaving,
         catch_all=fields.catch_all,
+        variants=fields.variants and table_in_force(fields.variants),
         settings=settings.as_remote() if fields.remote_url else settings,
         place=place,
     )
@@ -321,7 +336,7 @@ def _plain(name: str) -> str:
 
 
 def _complaint(path: Path, item: Mapping[str, Any]) -> str:
-    where = "".join(f"[{step}]" if isinstance(step, int) else step for step in path)
+    where = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path)[1:]
     if item["type"] == "missing":
         return f"{where} is required"
     if item["type"] == "string_type":

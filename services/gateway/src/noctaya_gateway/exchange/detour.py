@@ -11,7 +11,7 @@ from noctaya_api.messages.gateway_usage import NO_KEY, FallbackReason
 
 from noctaya_gateway.bodies.model_name import locate_model
 from noctaya_gateway.bodies.remote_request import remote_path
-from noctaya_gateway.bodies.renamed_request import rename_request
+from noctaya_gateway.bodies.renamed_request import rename_request, replace_body
 from noctaya_gateway.client.wire import without
 from noctaya_gateway.errors import (
     ColdStart,
@@ -25,12 +25,14 @@ from noctaya_gateway.errors import (
 from noctaya_gateway.exchange.place import Holder, Place
 from noctaya_gateway.exchange.stored import response_path
 from noctaya_gateway.exchange.transaction import Transaction
-from noctaya_gateway.exchange.translation import Translation, may_translate, open_upstream
+from noctaya_gateway.exchange.translation import Translation, engine_kind, may_translate, open_upstream
+from noctaya_gateway.exchange.variant_choice import choose_variant, with_parameters
 from noctaya_gateway.fallback.consent import HEADER, RESPONSES_PATHS, credentials_of
 from noctaya_gateway.fallback.tries import refusal_of
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.keys.usage import Tally
 from noctaya_gateway.line.replica_choice import Preference
+from noctaya_gateway.ollama.options import REMOTE
 from noctaya_gateway.services.key_scope import may_use_main
 from noctaya_gateway.services.target_choice import can_stand_in
 
@@ -147,10 +149,17 @@ class Detour:
         body.charge(fallback.budget)
         body.whole = True
         body.replace(original.body.parts)
+        if original.choice is not None:
+            replace_body(request, body, with_parameters(original, asked, engine_kind(fallback) or REMOTE))
+        elif names.variant(self._client_model):  # a pattern had this name when the request came
+            raise OtherWeights(asked.name)
         model = locate_model(body)
         if model is None or not names.knows(model.name) or names.for_engine(model.name) != names.main:
             raise OtherWeights(asked.name)
         rename_request(request, body, model, fallback.names.main)
+        if fallback.names.has_adapters:
+            choose_variant(attempt, fallback)
+            attempt.answer.rename(self._client_model)
 
     def send(self, address: Address) -> None:
         """Send the request to a replica of the fallback."""

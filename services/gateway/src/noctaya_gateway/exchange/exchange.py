@@ -57,6 +57,7 @@ from noctaya_gateway.exchange.translation import (
     open_upstream,
 )
 from noctaya_gateway.exchange.upstream import Upstream
+from noctaya_gateway.exchange.variant_choice import choose_after_wait
 from noctaya_gateway.exchange.wait import Outcome, Refused, ToReplica, Wait
 from noctaya_gateway.fallback.consent import RESPONSES_PATHS, allows_fallback
 from noctaya_gateway.keys.admin_routes import refuse_model_change, refuse_slot_action
@@ -204,7 +205,8 @@ class Exchange:
         elif self._phase is BODY:
             if self.must_check_body and not passes_limited_body(self):
                 return
-            if self._preparation is None and (self.service.balancer.has_choice or transaction.stored):
+            is_placed = self.service.balancer.has_choice or transaction.stored
+            if self._preparation is None and (is_placed or self.service.names.table is not None):
                 self._preparation = Preparation()
             if self._preparation is not None:
                 self._preparation.advance(self)
@@ -353,6 +355,10 @@ class Exchange:
             transaction.waited_for(service.timeline.find(transaction.activation_id))
         if self.was_held and (service.names is not self._names or not service.names.served):
             correct_held_name(transaction, service.names, at_arrival=self._names)
+        is_outdated = service.names.table is not self._names.table and choose_after_wait(transaction, service)
+        if is_outdated and self._upstream is not None:
+            self._upstream.close()
+            self._upstream = None
         if service.auth.engine is not self._auth.engine:
             self._auth = service.auth
             correct_held_key(transaction, service)
@@ -461,6 +467,8 @@ class Exchange:
                 tally = Tally()  # which is booked nowhere: to describe, pull or unload a model is no usage
             transaction = self.transaction
             self._permit.release(transaction.usage, transaction.waited, transaction.line_wait, tally)
+            if transaction.choice is not None and tally is None:
+                transaction.book_variant()
 
     # What the client does meanwhile
 

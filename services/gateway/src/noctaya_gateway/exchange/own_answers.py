@@ -69,12 +69,10 @@ def own_answer(
             raise BadRequest(fault)
     elif is_show(request):
         name = ollama.requested_model(ollama_request(body))
-        if may_run_ollama(service) and (
-            not service.names.knows(name) or service.names.for_engine(name) == name
-        ):
+        is_renamed = service.names.knows(name) and service.names.for_engine(name) != name
+        if may_run_ollama(service) and not (is_renamed or service.names.variant(name)):
             return None
-    elif _is_live(service, path) or (not service.namespace and (models.catalogue is None or models.outdated)):
-        # Without a document the engine may be any program, and only its own list is known to be complete.
+    elif _is_live(service, path) or _has_unknown_names(service):
         return None
     return _about_models(service, request, body)
 
@@ -101,6 +99,13 @@ def answer_pull(service: Service, body: RequestBody) -> Reply | None:
 def may_run_ollama(service: Service) -> bool:
     """Tell whether the service may have an engine that answers Ollama's routes itself."""
     return service.remote is None and service.standby is None and service.models.may_be_ollama
+
+
+def _has_unknown_names(service: Service) -> bool:
+    """Tell whether only the engine's own list is complete. Without a document it may be any program."""
+    if service.namespace or service.names.table is not None:
+        return False
+    return service.models.catalogue is None or service.models.outdated
 
 
 def _is_live(service: Service, path: bytes) -> bool:

@@ -17,6 +17,7 @@ from noctaya_gateway.client.wire import without
 from noctaya_gateway.errors import BadRequest, GatewayError, LookupUnavailable
 from noctaya_gateway.exchange.own_answers import is_show
 from noctaya_gateway.exchange.stored import response_path
+from noctaya_gateway.exchange.variant_choice import choose_variant
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.line.replica_choice import Preference
 
@@ -56,9 +57,10 @@ class Preparation:
         routed_by_body: whether the body's `model` chose it.
     """
 
-    __slots__ = ("_is_sealed", "_renames", "_routed_as", "_routed_by_body")
+    __slots__ = ("_has_chosen", "_is_sealed", "_renames", "_routed_as", "_routed_by_body")
 
     def __init__(self, *, renames: bool = False, routed_as: str = "", routed_by_body: bool = False) -> None:
+        self._has_chosen = False
         self._is_sealed = False
         self._renames = renames
         self._routed_as = routed_as
@@ -74,11 +76,8 @@ class Preparation:
             return
         places = service.balancer.has_choice and not request.safe and carries_conversation(request)
         try:
-            if self._renames:
-                if not (body.whole or self._routed_by_body or body.names_model(within=body.largest_read)):
-                    return
-                self._renames = False
-                self._rename(transaction, service)
+            if not self._settle_name(transaction, service):
+                return
             if not body.whole:
                 if self._routed_by_body:
                     body.members()  # part by part, so that the check below need not read megabytes at once
@@ -103,6 +102,20 @@ class Preparation:
             transaction.task = transaction.context.loop.create_task(_search(exchange))
         else:
             exchange.admit()
+
+    def _settle_name(self, transaction: Transaction, service: Service) -> bool:
+        """Choose the variant or rename the model, once. Return False while more of the body must come."""
+        body = transaction.body
+        if service.names.table is not None and not self._has_chosen:
+            if not choose_variant(transaction, service):
+                return False
+            self._has_chosen = True
+        if self._renames and transaction.choice is None:
+            if not (body.whole or self._routed_by_body or body.names_model(within=body.largest_read)):
+                return False
+            self._renames = False
+            self._rename(transaction, service)
+        return True
 
     def _needs_whole(self, transaction: Transaction, *, places: bool) -> bool:
         """Tell whether to await the rest of a body, to place it or to mend it after a refusal."""
@@ -149,7 +162,10 @@ def correct_held_name(transaction: Transaction, names: ModelNames, *, at_arrival
     Raises:
         BufferFull: the longer body has no room.
     """
+    if transaction.choice is not None:  # it gets its name when it is sent
+        return
     changed = (names.served, names.separator) != (at_arrival.served, at_arrival.separator)
+    changed |= names.variant(transaction.answer.client_model) is not None
     guess = names.listed[0] if names.listed and not names.served else names.main
     if not (changed or guess != names.main) or (model := _named_model(transaction)) is None:
         return

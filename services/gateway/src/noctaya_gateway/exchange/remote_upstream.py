@@ -28,6 +28,8 @@ from noctaya_gateway.exchange.tokens.asked_stream import AskedStream
 from noctaya_gateway.exchange.tokens.estimate import SAMPLED_ABOVE, sample_of
 from noctaya_gateway.exchange.tokens.request import COMPLETION_PATHS, asking_for_usage
 from noctaya_gateway.exchange.upstream import Owner, Upstream
+from noctaya_gateway.exchange.variant_choice import with_parameters
+from noctaya_gateway.ollama.options import REMOTE
 from noctaya_gateway.services.inference import is_responses_socket
 
 if TYPE_CHECKING:
@@ -164,7 +166,8 @@ class RemoteUpstream(Upstream):
         held = transaction.body
         if not held.whole or held.received > held.largest_read:
             raise RequestTooLarge(held.largest_read)
-        lines, body = remote_request(transaction.request, held.parts, service.names.main)
+        parts = with_parameters(transaction, service, REMOTE)
+        lines, body = remote_request(transaction.request, parts, service.names.main)
         asks = service.settings.stream_usage != "never" and _NO_USAGE not in provider.lessons
         if asks and path in COMPLETION_PATHS and (asking := asking_for_usage([body])):
             body, self._asked = asking[0], AskedStream("other", service.balancer.chunk_form(provider.address))

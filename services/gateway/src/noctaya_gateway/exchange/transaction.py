@@ -11,7 +11,7 @@ from noctaya_gateway.client.conversation import Client, Header
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import BadRequest, BodyTimeout, GatewayError
 from noctaya_gateway.exchange.answer import Answer
-from noctaya_gateway.line.shared_context import read_need
+from noctaya_gateway.line.shared_context import UNKNOWN_NEED, read_need
 from noctaya_gateway.line.work import Work
 from noctaya_gateway.reports.access_log import AccessRecord
 from noctaya_gateway.services.inference import runs_model
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from noctaya_gateway.line.replica_choice import Preference
     from noctaya_gateway.reports.tracing import RequestTrace
     from noctaya_gateway.services.service import Service
+    from noctaya_gateway.variants.choice import Choice
+    from noctaya_gateway.variants.parameters import Variant
 
 
 class Transaction:
@@ -46,6 +48,7 @@ class Transaction:
         "asked",
         "attempts",
         "body",
+        "choice",
         "chosen",
         "client",
         "context",
@@ -92,6 +95,8 @@ class Transaction:
         """Its claim to room at its service, if it runs the model."""
         self.stored = ""
         """The path of the stored response or job that the request refers to."""
+        self.choice: Choice | None = None
+        """Set if it is for a variant, or for a service with adapters."""
         self.chosen = False
         """Whether its service was chosen among several, by an alias or because it has a fallback."""
         self.asked: Service | None = None
@@ -118,6 +123,11 @@ class Transaction:
         reported = 0.0 if self.usage is None else self.usage.prompt_seconds
         return reported or self.first_token_seconds
 
+    @property
+    def variant(self) -> Variant | None:
+        """The variant that it is for."""
+        return None if self.choice is None else self.choice.variant
+
     def start(self) -> None:
         """Start the clock and the trace."""
         self.started = monotonic()
@@ -133,7 +143,8 @@ class Transaction:
             self.work = Work((request.peer, request.user_agent) if key is None else key.name, self.preference)
             # Spare slots have this room. The engine of a sleeping model may still be unknown.
             if service.settings.engine_room == 1 and self.body.resendable:
-                self.work.need = read_need(request.path, self.body.parts)
+                is_unknown = self.variant is not None and self.variant.changes_size
+                self.work.need = UNKNOWN_NEED if is_unknown else read_need(request.path, self.body.parts)
         return self.work
 
     def waited_for(self, activation: Moments | None) -> None:
@@ -153,6 +164,11 @@ class Transaction:
         self.counts, self.log_name, self.fallback = fallback.counts, fallback.log_name, reason
         self.usage, self.address, self.attempts = attempt.usage, attempt.address, attempt.attempts
         self.forwarded_at, self.answered_at = attempt.forwarded_at, attempt.answered_at
+
+    def book_variant(self) -> None:
+        """Add a request that has ended to the usage of its variant, if it has one."""
+        if (variant := self.variant) is not None:
+            self.counts.of_variant(variant.name).release(self.usage, self.waited, self.line_wait)
 
     def invite_body(self) -> None:
         """Send 100 Continue, once, if the client waits for it."""
@@ -244,6 +260,7 @@ class Transaction:
             swapped=self.swapped,
             line_wait=self.line_wait,
             usage=self.usage,
+            variant="" if self.variant is None else self.variant.name,
             fallback=self.fallback,
             fallback_problem=self.fallback_problem,
         )

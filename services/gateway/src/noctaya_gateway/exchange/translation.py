@@ -21,6 +21,8 @@ from noctaya_gateway.exchange.answer import Answer
 from noctaya_gateway.exchange.remote_upstream import RemoteUpstream
 from noctaya_gateway.exchange.transaction import Transaction
 from noctaya_gateway.exchange.upstream import Owner, Upstream
+from noctaya_gateway.exchange.variant_choice import with_parameters
+from noctaya_gateway.exchange.variant_upstream import VariantUpstream
 from noctaya_gateway.fallback.consent import credentials_of
 from noctaya_gateway.keys.cors import RESPONSE_HEADERS as CORS_OWNED
 from noctaya_gateway.keys.usage import NO_USAGE
@@ -50,7 +52,7 @@ def engine_kind(service: Service) -> str:
     if service.remote is not None:
         return REMOTE
     catalogue = service.models.catalogue
-    kinds = (catalogue and catalogue.engine, service.models.description.engine)
+    kinds = (catalogue and catalogue.engine, service.models.description.engine, service.names.engine)
     return next((kind for kind in kinds if kind in ("ollama", *_WITHOUT_THE_ROUTES)), "")
 
 
@@ -72,7 +74,7 @@ def _plain_upstream(
     owner: Owner, transaction: Transaction, service: Service, optional: Collection[str] = ()
 ) -> Upstream:
     if service.remote is None:
-        return Upstream(owner, transaction, service)
+        return (Upstream if transaction.choice is None else VariantUpstream)(owner, transaction, service)
     return RemoteUpstream(owner, transaction, service, optional)
 
 
@@ -87,7 +89,7 @@ def _plan(service: Service, transaction: Transaction) -> Calls:
     if not body.resendable or body.received > body.largest_read:
         raise RequestTooLarge(body.largest_read)
     form, calls = ROUTES[transaction.request.path]
-    request = read_request(_plain_parts(transaction), form)
+    request = read_request(_plain_parts(transaction, service), form)
     if transaction.can_return:  # its own model may have room for the whole conversation
         request.truncate = False
     name = request.model or names.main
@@ -106,10 +108,10 @@ def _plan(service: Service, transaction: Transaction) -> Calls:
     return calls(request, engine)
 
 
-def _plain_parts(transaction: Transaction) -> Sequence[bytes]:
+def _plain_parts(transaction: Transaction, service: Service) -> Sequence[bytes]:
     # `passing` describes the body as it is now: a rename may have inflated it.
     pairs = (line.partition(b":") for line in transaction.request.passing)
-    parts = transaction.body.parts
+    parts = with_parameters(transaction, service, engine_kind(service))
     return inflate(parts, PLAIN_LIMIT) if is_coded((name, value) for name, _, value in pairs) else parts
 
 
@@ -202,7 +204,7 @@ class Translation:
         """Send the request to `address`, or the call that another replica has not taken."""
         if self._upstream is not None:
             self._upstream.forward(address)
-        elif engine_kind(self._service):
+        elif engine_kind(self._service) or self._transaction.choice is not None:
             self._transaction.address, self._transaction.forwarded_at = address, monotonic()
             self._translate()
         else:
@@ -260,6 +262,7 @@ class Translation:
         self._answer = attempt.answer = _CallAnswer(self, original, call.reader)
         attempt.trace, attempt.work = original.trace, original.work
         attempt.limits_tokens, attempt.activation_id = original.limits_tokens, original.activation_id
+        attempt.choice = original.choice
         attempt.body.charge(self._budget)
         attempt.body.arrived(body, True, True)
         self._sent_at = monotonic()

@@ -197,7 +197,8 @@ class Upstream:
         self._address = transaction.address = address
         transaction.attempts += 1
         service.balancer.opened(address)
-        if service.prompt_cache is not None and not transaction.request.safe:
+        # A saved conversation does not say with which adapter it was read.
+        if service.prompt_cache is not None and not (transaction.request.safe or service.names.has_adapters):
             self._visit = service.prompt_cache.visit(address, transaction.body, work, self._connect)
         if self._visit is None:
             self._connect(address)
@@ -220,8 +221,8 @@ class Upstream:
         """Called by the dialler: no replica could be connected to."""
         self._owner.unreachable(error, final=final)
 
-    def reached(self, connection: UpstreamConnection) -> None:
-        """Send the head and what there is of the body, unless the engine may have gone to sleep meanwhile."""
+    def reached(self, connection: UpstreamConnection, parts: list[bytes] | None = None) -> None:
+        """Send the head, and `parts` or the body so far, unless the engine may have gone to sleep."""
         if (standby := self._service.standby) is not None and not standby.permits(connection.address):
             connection.close()
             self.leave()
@@ -236,7 +237,7 @@ class Upstream:
         traceparent = transaction.trace.traceparent if transaction.trace is not None else b""
         identity_coding = answer.promised or (owner.was_held and owner.beats)
         length = (body.received if body.whole else UNKNOWN) if request.chunked else BODILESS
-        parts, self._asked = body.parts, None
+        parts, self._asked = parts or body.parts, None
         engine = body.whole and engine_to_ask(self._service, request.target)
         if engine and (asking := asking_for_usage(parts, transaction.limits_tokens)):
             self._asked = AskedStream(engine, self._service.balancer.chunk_form(connection.address))

@@ -24,6 +24,7 @@ from noctaya_gateway.exchange.sse import asks_for_stream
 from noctaya_gateway.exchange.stepper import Stepper, next_change
 from noctaya_gateway.exchange.stored import Location, response_path
 from noctaya_gateway.exchange.uploads import SMALL_BODY
+from noctaya_gateway.exchange.variant_choice import missing_adapter
 from noctaya_gateway.fallback.consent import RESPONSES_PATHS, credentials_of
 from noctaya_gateway.fallback.tries import NOT_NOW, Tries
 from noctaya_gateway.services.cold_answers import cold_error
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
     from noctaya_gateway.keys.usage import Tally
     from noctaya_gateway.line.admission import Slot
     from noctaya_gateway.services.service import Service
+    from noctaya_gateway.variants.parameters import Variant
 
 RELEASE_SECONDS: Final = 1.0
 """The least wait for a ready replica that could not be connected to, since a probe is about to decide."""
@@ -45,6 +47,8 @@ FALLBACK_LOOK_SECONDS: Final = 1.0
 """How often a request in its model's line looks whether the fallback can take it."""
 MODEL_LOOK_SECONDS: Final = 0.25
 """How often a request that has no content from the fallback yet looks whether its model can take it."""
+ADAPTER_LOOK_SECONDS: Final = 0.25
+"""How often a request tries again while no replica has its adapter."""
 MOST_OF_BUDGET: Final = 0.98
 """What large bodies may fill while they wait for a busy model. The rest is for chats."""
 FIRST_EVENT_SECONDS: Final = 30.0
@@ -137,6 +141,7 @@ class Wait:
             return AtFallback()
         while not self._transaction.done:
             try:
+                await self._wait_for_adapter()
                 if (address := await self._wait_in_line()) is not None:
                     return ToReplica(address)
             except GatewayError as refusal:
@@ -147,6 +152,29 @@ class Wait:
         return AtFallback()
 
     # At the model
+
+    async def _wait_for_adapter(self) -> None:
+        """Pause outside the line if all ready replicas lack the request's adapter. Raises a refusal."""
+        work, variant = self._transaction.work, self._transaction.variant
+        replicas = self._service.balancer.trusted
+        if work is None or variant is None or not work.avoided.issuperset(replicas):
+            return
+        work.avoided = frozenset()
+        if not replicas:
+            return
+        if not self._may_wait_for(variant):
+            raise missing_adapter(variant)
+        self._exchange.hold()
+        await next_change(within=ADAPTER_LOOK_SECONDS)
+
+    def _may_wait_for(self, variant: Variant) -> bool:
+        service = self._service
+        if service.reject_cold or self._now - self._began >= service.activation.timeout:
+            return False
+        if 2 * (service.admission.pending - 1) >= service.admission.limit:  # the other names keep their slots
+            return False
+        is_coming = variant.adapter is not None and variant.adapter.coming
+        return is_coming or service.balancer.unready > 0
 
     async def _wait_in_line(self) -> Address | None:
         """Return a replica of the model, or None if the fallback has one first. Raises a refusal."""

@@ -129,6 +129,11 @@ class Room:
 
     def choose(self, work: Work, addresses: Sequence[Address], *, waited: float = 0.0) -> Address | None:
         """Return the one of `addresses` that may get `work` now; None if it must wait."""
+        # A request that suits no replica must leave the line, or it would hold up those behind it.
+        if work.avoided and not work.avoided.issuperset(self._balancer.trusted):
+            addresses = [address for address in addresses if address not in work.avoided]
+            if not addresses:
+                return None
         now = self._clock()
         if len(addresses) == 1 and not (self._peers or self._balancer.streaks.open):
             address = addresses[0]

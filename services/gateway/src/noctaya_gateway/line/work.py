@@ -39,6 +39,8 @@ class Work:
     is_answered: bool = False
     is_heavy: bool = False
     """Whether an engine with priorities should take other requests first. `Room.begin` sets it."""
+    avoided: frozenset[Address] = frozenset()
+    """The replicas that lack its adapter."""
 
     def end_prompt(self) -> None:
         """Stop counting the prompt as pending."""

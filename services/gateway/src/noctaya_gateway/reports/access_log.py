@@ -56,6 +56,7 @@ class AccessRecord(NamedTuple):
     fallback_problem: str = ""
     line_wait: float = -1.0
     """Its seconds of waiting for room."""
+    variant: str = ""
 
 
 class AccessLog:
@@ -120,6 +121,7 @@ def render(record: AccessRecord, request: Request, *, now: float, stamp: str) ->
             line += f',"fallback":"{record.fallback}"'
     problem = record.fallback_problem
     line += f',"fallback_problem":{encode_basestring_ascii(problem)}' if problem else ""
+    line += f',"variant":{encode_basestring_ascii(record.variant)}' if record.variant else ""
     if record.key:
         line += f',"key":"{record.key}"'
     if record.usage is not None:

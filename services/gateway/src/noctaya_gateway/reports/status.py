@@ -356,6 +356,7 @@ def _service_usage(service: Service, started: datetime) -> ServiceUsage:
         keys={name: key_usage(tally) for name, tally in tallies.items()},
         renamed={old: new for old, new in service.auth.renamed.items() if old in tallies} or None,
         fallback_for=tuple(fallback_usage(service)) or None,
+        variants={name: key_usage(tally) for name, tally in service.counts.variants.items()} or None,
         active=admission.demand + admission.polls,
         idle_seconds=idle and round(idle, 3),
         busy_seconds=round(service.balancer.busy_seconds, 3),

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_service.usage.database import BUSY_WAITS, EXTREMES, FALLBACKS, Numbers, RowKey, day_of
+from noctaya_service.usage.database import BUSY_WAITS, EXTREMES, FALLBACKS, VARIANTS, Numbers, RowKey, day_of
 from noctaya_service.usage.writer import UsageWriter
 
 from noctaya_gateway.reports.status import fallback_usage, key_usage
@@ -51,6 +51,7 @@ class UsageSaver:
             self._saved.setdefault(service, {})
         for service, saved in list(self._saved.items()):
             self._collect(service, saved)
+            self._collect_variants(service, saved)
             if service.removed and not service.admission.pending:
                 self._saved.pop(service, None)
             await time_slice.pause()
@@ -77,3 +78,12 @@ class UsageSaver:
                 added = {name: n - before.get(name, 0) for name, n in saved[label].items()}
                 row = RowKey(day_of(now).isoformat(), service.namespace, service.name, label)
                 self._writer.pending.add(FALLBACKS, row, added | {"since": now})
+
+    def _collect_variants(self, service: Service, saved: dict[str, Numbers]) -> None:
+        for variant, tally in service.counts.variants.items():
+            label = f" {variant}"  # which no key and no fallback has
+            if tally.requests != (before := saved.get(label, {})).get("requests", 0):
+                now, saved[label] = time.time(), key_usage(tally).model_dump()
+                added = {name: n - before.get(name, 0) for name, n in saved[label].items()}
+                row = RowKey(day_of(now).isoformat(), service.namespace, service.name, variant)
+                self._writer.pending.add(VARIANTS, row, added | {"since": now})

@@ -248,6 +248,7 @@ class Names:
             own = document.name if document.name in leading else key
             written = next(spellings(own, (name for name in document.aliases if name in leading)), own)
             ids = tuple(dict.fromkeys(written if name == own else name for name in served or (own,)))
+            ids += tuple(name for name in document.variant_names if key in self.owners(name))
             self._listed[key] = ListedService(key, ids, leading, int(entry.age))
         return self._listed[key]
 
@@ -275,6 +276,7 @@ class Names:
         separator = document.settings.adapter_separator
         adapters = (document.models[0] + separator + name for name in document.models[1:] if separator)
         names = (key, document.name, *document.public_models, *filterfalse(is_pattern, aliases), *adapters)
+        names += document.variant_names
         entry = _Entry(document, tuple(dict.fromkeys(names)), tuple(filter(is_pattern, aliases)), added_at)
         self._entries[key] = entry
         for name in entry.names:

@@ -11,12 +11,17 @@ import asyncio
 from collections.abc import Coroutine, Sequence
 from contextlib import suppress
 from typing import Any
-from urllib.parse import quote, unquote_to_bytes
 
 from noctaya_gateway.bodies.body import MEBIBYTE
 from noctaya_gateway.bodies.conversation import carries_conversation, read_conversation
 from noctaya_gateway.bodies.members import CompressedReader, is_coded
-from noctaya_gateway.bodies.model_name import find_model, locate_model, plain_model
+from noctaya_gateway.bodies.model_name import (
+    find_model,
+    locate_model,
+    plain_model,
+    query_model,
+    with_query_model,
+)
 from noctaya_gateway.catalogue.model_list import model_in_path
 from noctaya_gateway.catalogue.model_names import LIST_PATH, answer_check, is_check
 from noctaya_gateway.catalogue.ollama import MANAGEMENT_PATHS, older_name
@@ -50,8 +55,6 @@ from noctaya_gateway.services.inference import MAIN_PATHS, is_responses_socket
 from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.target_choice import suited_targets
 
-_MODEL_FIELD = b"model="
-
 
 class Router:
     """The conversation of one request at a shared address; after routing it passes events on."""
@@ -80,7 +83,7 @@ class Router:
             if service is None and self._guard is not None:
                 self._check_page(self._guard)
             if service is not None:
-                name = _query_model(request.target) if service.names.differ else ""
+                name = query_model(request.target) if service.names.differ else ""
                 self._open_by_head(service, name if name and service.names.knows(name) else "")
             elif request.target in MAIN_PATHS or not self._route_by_target():
                 if request.safe:
@@ -107,7 +110,7 @@ class Router:
         """Go to the service that the target names, or begin to search for it; False if it names none."""
         request, table = self.request, self._table
         path = request.target.partition(b"?")[0]
-        if name := _query_model(request.target):
+        if name := query_model(request.target):
             if request.credentials not in table.access.known:
                 table.access.require_key(request.credentials)
             targets = table.targets(name, request.credentials, request)
@@ -134,7 +137,7 @@ class Router:
         """Open the exchange of a request whose head named `service`, in the query as `name` if it has one."""
         request = self.request
         if name and (served := service.names.for_engine(name)) != name:
-            request.target = _with_query_model(request.target, served)
+            request.target = with_query_model(request.target, served)
             request.passing = without(request.passing, (b"accept-encoding",))
             self._transaction.answer.rename(name)
         renames = request.has_body and (name or service.names.differ)
@@ -420,23 +423,3 @@ def _candidates(services: Sequence[Service]) -> list[Candidate]:
             with suppress(AuthenticationUnavailable):
                 found.append((service, service.auth.engine_lines()))
     return found
-
-
-def _query_model(target: bytes) -> str:
-    """The value of the last parameter `model` in the query of `target`; empty without one."""
-    fields = target.partition(b"?")[2].split(b"&")
-    value = next((field for field in reversed(fields) if field.startswith(_MODEL_FIELD)), _MODEL_FIELD)[
-        len(_MODEL_FIELD) :
-    ]
-    return unquote_to_bytes(value.replace(b"+", b" ")).decode("utf-8", "replace")
-
-
-def _with_query_model(target: bytes, name: str) -> bytes:
-    """`target` with `name` as the value of each parameter `model`; every other byte stays as it is."""
-    path, _, query = target.partition(b"?")
-    renamed = _MODEL_FIELD + quote(name, safe="").encode()
-    return (
-        path
-        + b"?"
-        + b"&".join(renamed if field.startswith(_MODEL_FIELD) else field for field in query.split(b"&"))
-    )

@@ -373,4 +373,5 @@ def model_names(document: ServiceDocument) -> ModelNames:
         aliases,
         own,
         listed_as=document.listed_as,
+        table=document.variants,
     )

@@ -16,6 +16,8 @@ WAIT_BUCKETS = (0.01, 0.1, 1.0, 5.0, 15.0, 30.0, 60.0, 120.0, 300.0)
 """Upper bounds in seconds of `noctaya_gateway_activation_wait_seconds` and `line_wait_seconds`."""
 SWAP_BUCKETS = (0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0)
 """Upper bounds in seconds of `noctaya_gateway_swap_phase_seconds`."""
+MOST_VARIANTS = 2000
+"""The variants whose usage is kept apart. Removed ones stay, so that no sum falls."""
 
 
 class Example(NamedTuple):
@@ -48,6 +50,7 @@ class Counts:
         self.swap_sums: defaultdict[str, float] = defaultdict(float)
         self.fallback_for: dict[tuple[str, str], Tally] = {}
         """What it has answered as a fallback, by the service that was asked for and the reason."""
+        self.variants: dict[str, Tally] = {}
         self.replays = 0
         self.waits = _NO_WAITS
         self.wait_sum = 0.0
@@ -63,6 +66,12 @@ class Counts:
     def response(self, status: int) -> None:
         """A response ended with `status`: what happened, also when a stream's 200 was already sent."""
         self.responses[status] += 1
+
+    def of_variant(self, name: str) -> Tally:
+        """Return the sums of a variant. Those beyond `MOST_VARIANTS` count only for the service."""
+        if name not in self.variants and len(self.variants) < MOST_VARIANTS:
+            self.variants[name] = Tally()
+        return self.variants.get(name) or Tally()
 
     def rejection(self, reason: str) -> None:
         """A request was refused; `reason` is GatewayError.reason."""

@@ -6,7 +6,6 @@ one takes the engine's names and settings from the file, in place of those in it
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from pathlib import Path
 from typing import Final
@@ -21,8 +20,6 @@ from noctaya_gateway.services.settings import ServiceSettings
 
 log = logging.getLogger(__name__)
 
-INTERVAL: Final = 0.25
-"""Seconds between two looks at the file."""
 _OF_THE_ENGINE: Final = (
     "adapter_separator",
     "backend_endpoints",
@@ -50,12 +47,6 @@ class EngineFile:
         self._service = service
         self._content = b""
 
-    async def follow(self) -> None:
-        """Look at the file until the task is cancelled."""
-        while True:
-            await asyncio.sleep(INTERVAL)
-            self.look()
-
     def look(self) -> None:
         """Take up what the file says, if that has changed."""
         content = self._file.read()
@@ -69,7 +60,7 @@ class EngineFile:
         except ValueError as error:
             log.warning("an invalid engine file is ignored", extra={"error": str(error)})
             return
-        service.change(settings, _names(engine, own=service.names.own), pool=service.pool)
+        service.change(settings, _names(engine, service.names), pool=service.pool)
 
 
 def _with_engine(settings: ServiceSettings, engine: _Engine) -> ServiceSettings:
@@ -80,7 +71,7 @@ def _with_engine(settings: ServiceSettings, engine: _Engine) -> ServiceSettings:
     return settings.model_copy(update={name: getattr(checked, name) for name in _OF_THE_ENGINE})
 
 
-def _names(engine: _Engine, *, own: tuple[str, ...]) -> ModelNames:
+def _names(engine: _Engine, former: ModelNames) -> ModelNames:
     # As in the environment, a single name yields to the engine's own list.
     served = engine.models if len(engine.models) > 1 or engine.aliases else ()
-    return ModelNames(engine.models or own, served, engine.aliases, own)
+    return ModelNames(engine.models or former.own, served, engine.aliases, former.own, table=former.table)

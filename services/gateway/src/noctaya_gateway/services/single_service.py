@@ -6,12 +6,16 @@ import asyncio
 import ssl
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Protocol
+from typing import Final, Protocol
 
 from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.services.engine_file import EngineFile
 from noctaya_gateway.services.service import Service
+from noctaya_gateway.services.variants_file import VariantsFile
+
+INTERVAL: Final = 0.25
+"""Seconds between two looks at the service's files."""
 
 
 class Services(Protocol):
@@ -64,6 +68,7 @@ class SingleService:
         *,
         tls: ssl.SSLContext | None,
         engine_file: Path | None = None,
+        variants_file: Path | None = None,
     ) -> None:
         self.service = service
         self.catch_all: Service | None = service
@@ -71,7 +76,11 @@ class SingleService:
         self.revisions: Mapping[str, str] = {}
         self._supervisor = supervisor
         self._tls = tls
-        self._engine_file = None if engine_file is None else EngineFile(engine_file, service)
+        self._files: list[EngineFile | VariantsFile] = []
+        if engine_file is not None:
+            self._files.append(EngineFile(engine_file, service))
+        if variants_file is not None:
+            self._files.append(VariantsFile(variants_file, service))
         self._following: asyncio.Task[None] | None = None
 
     def __iter__(self) -> Iterator[Service]:
@@ -92,10 +101,19 @@ class SingleService:
 
     async def start(self) -> None:
         """See Services."""
-        if self._engine_file is not None:
-            self._engine_file.look()
-            self._following = self._supervisor.start("services", self._engine_file.follow)
+        if self._files:
+            self._look()
+            self._following = self._supervisor.start("services", self._follow)
         self.service.start(self._supervisor, tls=self._tls)
+
+    async def _follow(self) -> None:
+        while True:
+            await asyncio.sleep(INTERVAL)
+            self._look()
+
+    def _look(self) -> None:
+        for file in self._files:
+            file.look()
 
     async def stop(self) -> None:
         """See Services."""

@@ -1,0 +1,44 @@
+"""The file with the variants of the only service of a gateway."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import replace
+from pathlib import Path
+
+from noctaya_api.messages.variants import VariantTable
+from noctaya_service.process.secret_file import WatchedFile
+
+from noctaya_gateway.catalogue.model_names import UNREAD_TABLE, table_in_force
+from noctaya_gateway.services.service import Service
+
+log = logging.getLogger(__name__)
+
+
+class VariantsFile:
+    """Keeps `service` up to date with the file at `path`. An empty or invalid file changes nothing."""
+
+    def __init__(self, path: Path, service: Service) -> None:
+        self._file = WatchedFile(path, bytes.strip, clock=None)
+        self._service = service
+        self._content = b""
+        self._use(UNREAD_TABLE)
+
+    def look(self) -> None:
+        """Take up what the file says, if that has changed."""
+        content = self._file.read()
+        if not content or content == self._content:
+            return
+        self._content = content
+        try:
+            table = VariantTable.model_validate_json(content)
+        except ValueError as error:
+            log.warning("an invalid file of variants is ignored", extra={"error": str(error)})
+            return
+        self._use(table_in_force(table))
+
+    def _use(self, table: VariantTable | None) -> None:
+        service = self._service
+        service.models.configure(replace(service.names, table=table), service.settings.backend_url)
+        if service.watch is not None:
+            service.watch.read_models()

@@ -1,0 +1,97 @@
+"""Puts a variant's `defaults` and `overrides` into a request. Its messages are never decoded."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Any, Final
+
+import msgspec
+from noctaya_api.messages.variant_parameters import Api, Edit, edits_for, parameter_problems
+from noctaya_api.messages.variants import VariantEntry
+
+from noctaya_gateway.bodies.outer_members import read_object
+from noctaya_gateway.errors import BadRequest
+
+Members = dict[str, Any]
+"""A JSON object. The client's values stay `msgspec.Raw`, except for the objects that are edited."""
+
+_APIS: Final = {
+    **dict.fromkeys((b"/chat/completions", b"/chat/completions/batch"), Api.CHAT),
+    **dict.fromkeys((b"/completions", b"/completion", b"/infill"), Api.COMPLETIONS),
+    **dict.fromkeys((b"/api/chat", b"/api/generate"), Api.OLLAMA),
+    b"/responses": Api.RESPONSES,
+    b"/messages": Api.MESSAGES,
+}
+_NULL: Final = msgspec.Raw(b"null")
+_SIZES: Final = frozenset(("max_tokens", "max_completion_tokens", "n", "tools"))
+
+
+class Variant:
+    """One entry of the table of a service."""
+
+    def __init__(self, entry: VariantEntry) -> None:
+        self.name = entry.name
+        self.adapter = entry.adapter
+        self._defaults = {key: value for key, value in entry.defaults.items() if key not in entry.overrides}
+        self._overrides = entry.overrides
+        self._edits: dict[tuple[Api, str], tuple[list[Edit], list[Edit]]] = {}
+
+    @cached_property
+    def problem(self) -> str:
+        """What is wrong with its parameters; empty if nothing is."""
+        return "; ".join(parameter_problems(self._defaults | self._overrides))
+
+    @cached_property
+    def changes_size(self) -> bool:
+        """Whether a request may need more of the context than the client's body says."""
+        return not _SIZES.isdisjoint(self._defaults | self._overrides)
+
+    def apply(self, members: Members, path: bytes, engine: str) -> None:
+        """Edit the body of a request to `path`. Raises BadRequest."""
+        if (api := _APIS.get(path.removeprefix(b"/v1"))) is None:
+            return
+        if (api, engine) not in self._edits:
+            edits = edits_for(self._defaults, api, engine), edits_for(self._overrides, api, engine)
+            self._edits[api, engine] = edits
+        defaults, overrides = self._edits[api, engine]
+        unset = [edit for edit in defaults if not _has_any(members, edit)]
+        for edit in overrides:
+            for place in edit.rivals:
+                holder, key = _find(members, place)
+                holder.pop(key, None)
+        for edit in (*unset, *overrides):
+            for place, value in edit.values.items():
+                put(members, place, value)
+
+
+def put(members: Members, place: str, value: object) -> None:
+    """Set a member, as the last of its object: Ollama reads `Model` as `model`, and the last one counts."""
+    holder, key = _find(members, place)
+    holder.pop(key, None)
+    holder[key] = value
+    if holder is not members:
+        put(members, place.partition(".")[0], holder)
+
+
+def _has_any(members: Members, edit: Edit) -> bool:
+    for place in (*edit.values, *edit.rivals):
+        holder, key = _find(members, place)
+        if key in holder and holder[key] != _NULL:
+            return True
+    return False
+
+
+def _find(members: Members, place: str) -> tuple[Members, str]:
+    """Return the object that a place is in, and its key there. A missing object is not added."""
+    if "." not in place:
+        return members, place
+    outer, _, key = place.partition(".")
+    holder = members.get(outer, _NULL)
+    if holder == _NULL:
+        return {}, key
+    if isinstance(holder, msgspec.Raw):
+        try:
+            holder = members[outer] = read_object(bytes(holder))
+        except BadRequest:
+            raise BadRequest(f"`{outer}` must be a small JSON object.") from None
+    return holder, key
