@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import json
 from functools import partial
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -123,3 +124,26 @@ async def test_a_fallback_answers_only_a_key_that_names_it(two: Pair, tmp_path: 
     await two.start(clientApiKeyFile=keys, spare={"clientApiKeyFile": keys})
     assert marks(await two.ask(headers=[(b"x-api-key", b"sk-both")]))[1] == two.spare
     assert marks(await two.waits_for_model(headers=[KEY]))[1] == two.model
+
+
+async def test_a_variant_and_its_base_do_not_open_each_other(serve: Serve, tmp_path: Path) -> None:
+    names = ("base", "cool", "warm")
+    keys = written(tmp_path / "keys", "".join(f"name={name} key=sk-{name} models={name}\n" for name in names))
+    variants = [{"name": name, "overrides": {"seed": seed}} for seed, name in enumerate(names) if seed]
+    rig = serve()
+    engine = await rig.add("base", clientApiKeyFile=keys, hosts=["one.test"], variants={"variants": variants})
+    await rig.gateway.start()
+    await rig.set_healthy(base=True)
+    for host, own in product((b"all.test", b"one.test"), names):
+        rig.reset()
+        ask = partial(rig.gateway.ask, host=host, headers=[(b"x-api-key", f"sk-{own}".encode())])
+        assert [model["id"] for model in (await ask(b"GET", b"/v1/models", body=None)).json()["data"]] == [
+            own
+        ]
+        running = await ask(b"GET", b"/api/ps", body=None)
+        assert [model["name"] for model in running.json()["models"]] == [f"{own}:latest"]
+        for in_url, in_body in product(("", *names), names):
+            query = f"?model={in_url}" if in_url else ""
+            reply = await ask(target=CHAT + query.encode(), body=chat(in_body))
+            assert reply.status == (200 if {in_url or own, in_body} == {own} else 404)
+        assert [json.loads(call.data).get("seed", 0) for call in engine.calls] == [names.index(own)] * 2

@@ -88,9 +88,15 @@ def describe_granted(path: bytes, service: Service, names: Sequence[str]) -> lis
             entries.append(ollama.describe_tag(name, entry, about, models.created))
         elif path != ollama.RUNNING_PATH:
             entries.append(describe_model(name, entry, models.created, service.state, models.task_of(name)))
-        elif service.ready and service.remote is None and models.running([name]):
+        elif _is_loaded(service, name):
             entries.append(ollama.describe_running(name, entry, about, models.created, service.idle))
     return entries
+
+
+def _is_loaded(service: Service, name: str) -> bool:
+    if not service.ready or service.remote is not None:
+        return False
+    return bool(service.names.variant(name) or service.models.running([name]))
 
 
 def _answer_read(transaction: Transaction, service: Service) -> Reply:
