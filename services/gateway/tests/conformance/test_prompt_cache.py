@@ -117,6 +117,18 @@ async def test_two_conversations_come_back_after_a_title(llama: Llama, slots: in
     assert [await llama.reads(text + MORE) for text in (ALICE, BOB)] == [len(MORE)] * 2
 
 
+async def test_no_saved_conversation_reaches_an_engine_with_adapters(llama: Llama) -> None:
+    await llama.reads(ALICE)
+    await llama.restart()
+    rig, model = llama.two.rig, llama.two.model
+    llama.two.engine.documents["/lora-adapters"] = [{"id": 0, "path": "/sql-1/adapter.gguf", "scale": 0}]
+    sql = {"name": "sql", "adapter": {"folders": ["sql-1"]}}
+    rig.describe(model, aliases=["changed"], variants={"engine": "llamacpp", "variants": [sql]})
+    await rig.shows(model, aliases=("changed",))
+    assert await llama.reads(ALICE + MORE, model="sql") == len(ALICE + MORE)
+    assert llama.actions == ["save"]
+
+
 async def test_a_growing_conversation_is_saved_only_at_stops_and_keeps_one_file(llama: Llama) -> None:
     for turn in range(6):
         assert await llama.reads(ALICE + MORE * turn) == len(MORE if turn else ALICE)

@@ -64,6 +64,7 @@ MEASURES: Final = {
     "P13": "many_services:sleeping",
     "P15": "conversations:measure",
     "P16": "fallbacks:first_token_added",
+    "P17": "variants:cost",
     "B1": "busy_models:two_teams",
     "B2": "busy_models:batch_alone",
     "B3": "busy_models:backlog",

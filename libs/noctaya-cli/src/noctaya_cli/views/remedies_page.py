@@ -176,6 +176,7 @@ CLIENTS = (
         "Wait for the download. `noctaya explain SERVICE` shows its progress.",
     ),
     ("503 `lookup_unavailable`", "Retry. If the error stays, a replica hangs or fails; read its log."),
+    ("503 `variant_unavailable`", "The message says why the adapter has failed, or is not there yet."),
     ("426 `use_http`", "Send the request as POST, or add `?model=` if the engine has that WebSocket."),
     (
         "503 `buffer_full`",

@@ -105,11 +105,12 @@ def alternate(lab: Lab, peers: list[Peer], *, connections: int, rounds: int) -> 
     return results
 
 
-def load(lab: Lab, peer: Peer, connections: int, seconds: int) -> Round:
+def load(lab: Lab, peer: Peer, connections: int, seconds: int, body: bytes = b"") -> Round:
+    body = body or chat_body(stream=False)
     script = Path(__file__).parents[1] / "chat.lua"
     wrk = [lab.program("wrk", "-v"), "-t1", f"-c{connections}", f"-d{seconds}s", "--timeout=10s"]
     before = peer.cpu_seconds()
-    output = subprocess.check_output([*wrk, "-s", script, peer.url + CHAT, API_KEY, chat_body(stream=False)])
+    output = subprocess.check_output([*wrk, "-s", script, peer.url + CHAT, API_KEY, body])
     cpu = peer.cpu_seconds() - before
     # A slow proxy still works on abandoned requests, which would disturb the next one's round.
     until(lambda: peer.process.cpu_percent(0.05) < 50, what=f"an idle {peer.name}")
