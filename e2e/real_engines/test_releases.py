@@ -12,6 +12,8 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.machine import answers
 from noctaya_cli.machine.builds import installed_build, version_text
 from noctaya_cli.manifests.runtimes import installed_runtime, runtime_manifest
+from noctaya_core.engine._adapter_flags import adapter_launch
+from noctaya_core.engine.adapters import EngineAdapters
 from noctaya_core.engine.description import Build, Choice, Device, Format, Model
 from noctaya_core.engine.families import FAMILIES, _chat_formats
 from noctaya_core.engine.settings import CommandLine
@@ -77,6 +79,8 @@ def test_a_release_lists_every_flag_and_parser_that_it_gets(
     words = [*installed_runtime(family, build)["spec"]["container"]["args"], traits.sleep.memory_flag]
     words += [*traits.sleep.device_flags, *traits.sleep.guard]
     words += (word for case in itertools.product(KINDS, CHOICES) for word in launch(*case))
+    adapters = EngineAdapters(directory="/adapters", rank=16)
+    words += adapter_launch(family, adapters, CommandLine(["-dp", "2"]), build.version).args
     monkeypatch.setattr(_chat_formats, "thinks", lambda *_: True)
     for row in _chat_formats.FORMATS:
         monkeypatch.setattr(_chat_formats, "chat_format", lambda _model, row=row: row)

@@ -12,6 +12,7 @@ from noctaya_core.engine._adapter_flags import ADAPTER_VARIABLES
 from noctaya_core.engine._served_names import VARIABLES, engine_commands
 from noctaya_core.engine._shell import UNKNOWN, Command, Script, ShellSyntaxError
 from noctaya_core.engine.expansion import substitute
+from noctaya_core.engine.settings import CommandLine
 
 MAX_EXPANDED: Final = 1 << 20
 """Characters that all references together may expand to. Nested references grow exponentially."""
@@ -66,6 +67,12 @@ def container_commands(
 def runs_script(command: Sequence[str], args: Sequence[str]) -> bool:
     """Whether the container runs `sh -c`, so that further arguments don't reach the engine."""
     return bool(_script((*command, *args), has_command=bool(command)))
+
+
+def engine_line(commands: Sequence[Command]) -> CommandLine:
+    """Return the arguments and variables that reach the engine among a container's commands."""
+    engines = engine_commands(commands)
+    return CommandLine(engines[-1].words, engines[-1].env) if engines else CommandLine()
 
 
 def with_arguments(

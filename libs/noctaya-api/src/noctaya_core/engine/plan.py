@@ -14,18 +14,17 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 
 from noctaya_core.engine._adapter_flags import adapter_launch, adapter_support
-from noctaya_core.engine._command_line import container_commands, with_arguments
+from noctaya_core.engine._command_line import container_commands, engine_line, with_arguments
 from noctaya_core.engine._downloads import download_args
 from noctaya_core.engine._environment import compile_directory, family_env, generic_env, kernel_env
 from noctaya_core.engine._model_files import Container, model_file
-from noctaya_core.engine._served_names import ServedNames, engine_commands, read_names
+from noctaya_core.engine._served_names import ServedNames, read_names
 from noctaya_core.engine._shell import Command
 from noctaya_core.engine.adapters import AdapterSupport, EngineAdapters
 from noctaya_core.engine.drain import Drain, plan_drain
 from noctaya_core.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG
 from noctaya_core.engine.ipv6 import missing_host, with_ipv6_host
 from noctaya_core.engine.options import names_repository, options
-from noctaya_core.engine.settings import CommandLine
 from noctaya_core.engine.storage import Storage, token_secret
 from noctaya_core.engine.template import TemplateContext, TemplateError, render
 from noctaya_core.pod_template.merge import container_of, merge_templates
@@ -91,14 +90,12 @@ def plan_engine(
     local: bool = False,
     ipv6: bool = False,
     adapters: EngineAdapters | None = None,
-    version: tuple[int, ...] = (),
 ) -> EnginePlan:
     """Plan the engine of a service. Raises EnginePlanError.
 
     `local` plans a process on this machine: it listens on loopback at `$(PORT)`, runs as the current user,
     and gets no flag that depends on the image's version. `ipv6` plans a Pod that is reached over IPv6.
-    `adapters` are those of the variants. Their flags depend on the image's version, or on the `version` of
-    the local program.
+    `adapters` are those of the variants. A local run adds its own later, by `late_adapters`.
     """
     spec, traits = runtime.spec, FAMILIES[runtime.spec.family]
     path = storage.directory or source.path
@@ -157,13 +154,13 @@ def plan_engine(
         standby = replace(standby, settings=standby.settings.model_copy(update={"host": "::1"}))
 
     args += override
-    commands, line = _read_container(service, runtime, command, args, _entries(own_env, env | user))
+    commands = _read_container(service, runtime, command, args, _entries(own_env, env | user))
     # The names are read first, since no client may ask for an adapter's folder.
     served = _served_names(service, runtime, commands, model_path=path)
+    line = engine_line(commands)
     support = adapter_support(spec.family, line, path)
     if adapters and not support.obstacle:
-        version = version if local else traits.version_of(spec.container.image)
-        launch = adapter_launch(spec.family, adapters, line, version)
+        launch = adapter_launch(spec.family, adapters, line, traits.version_of(spec.container.image))
         command, args = with_arguments(command, args, launch.args)
         env, generic = {**env, **launch.env}, {**generic, **launch.env}
     return EnginePlan(
@@ -204,18 +201,16 @@ def _read_container(
     command: Sequence[str],
     args: Sequence[str],
     env: Sequence[EnvEntry],
-) -> tuple[list[Command], CommandLine]:
-    """The commands that the container runs with the Pod's variables, and what the engine gets of them."""
+) -> list[Command]:
+    """The commands that the container runs with the Pod's variables."""
     container: Mapping[str, Any] = {"name": names.CONTAINER_SERVING, "env": [dict(entry) for entry in env]}
     templates = (owner.spec.pod_template for owner in (runtime, service))
     if valid := [template for template in templates if template and not template_problems(template)]:
         merged = merge_templates({"spec": {"containers": [container]}}, valid)
         container = container_of(merged, names.CONTAINER_SERVING)
-    commands = container_commands(
+    return container_commands(
         command, args, container.get("env", ()), env_from=bool(container.get("envFrom"))
     )
-    engines = engine_commands(commands)
-    return commands, CommandLine(engines[-1].words, engines[-1].env) if engines else CommandLine()
 
 
 def _served_names(
