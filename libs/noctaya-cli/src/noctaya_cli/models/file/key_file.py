@@ -66,7 +66,7 @@ def keys_in(content: bytes) -> KeySet:
     return keys
 
 
-def unknown_models(lines: Iterable[KeyLine], names: Sequence[str]) -> Iterator[str]:
+def unknown_models(lines: Iterable[KeyLine], names: list[str]) -> Iterator[str]:
     """Warn of each model of a limited key that is none of `names`; those are empty if they are unknown."""
     known = {name.removesuffix(":latest") for name in names}
     for line in lines if known else ():
