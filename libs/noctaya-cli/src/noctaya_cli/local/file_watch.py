@@ -41,7 +41,7 @@ class FileWatch:
     Args:
         planned: returns the files of its plan.
         replicas: returns those that are not gone.
-        changed: called when `holds` or `problem` has changed.
+        changed: called when `holds`, `awaits_adapters` or `problem` has changed.
         completed: called when there are new `complete` files.
     """
 
@@ -55,6 +55,8 @@ class FileWatch:
     ) -> None:
         self.holds = False
         """Whether no replica may run."""
+        self.awaits_adapters = False
+        """Whether no replica may start yet, since it would lack the adapters that are being checked."""
         self.problem = ""
         """Why requests should not wait for the end of that hold."""
         self.complete: ModelFiles = {}
@@ -88,6 +90,13 @@ class FileWatch:
     def refusal(self) -> str:
         """Why the requests that wait get no answer; empty if they may."""
         return FILES_INCOMPLETE if self.problem else ""
+
+    def await_adapters(self, *, are_coming: bool) -> None:
+        """Delay a start while they are coming. No replica is stopped for that."""
+        awaits = are_coming and not self._replicas()
+        if awaits != self.awaits_adapters:
+            self.awaits_adapters = awaits
+            self._changed()
 
     async def run(self) -> None:
         """Look until cancelled."""

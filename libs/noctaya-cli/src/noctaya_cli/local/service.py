@@ -402,7 +402,7 @@ class LocalService:
         """Whether no replica may run: asleep, without weights, or within a stop."""
         stopping = self._stopper.state is StopState.STOPPING
         lacks_weights = self.file_watch.holds or prewarm_phase(self._prewarm) is not None
-        return stopping or self._clock.override.asleep or lacks_weights
+        return stopping or self._clock.override.asleep or lacks_weights or self.file_watch.awaits_adapters
 
     def _emit(self, kind: EventKind, **details: object) -> None:
         self._events.emit(kind, details, service=self.plan.name)

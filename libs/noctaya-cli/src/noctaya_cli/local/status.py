@@ -3,11 +3,11 @@
 Views never read these facts: they get the `ServiceView` of that object. Pure.
 """
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
 from noctaya_api import names
 from noctaya_api.conditions import ConditionType, KeepReason, Phase, Reason, StepReason
@@ -25,6 +25,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
     TurnStatus,
 )
 from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
+from noctaya_api.v1alpha1.llmservice_variants import VariantStatus
 from noctaya_core.activation_timeline import swap_fields, wake_record
 from noctaya_core.engine.tasks import stated_task
 from noctaya_core.turns.messages import CALLED_OFF
@@ -51,11 +52,13 @@ from noctaya_cli.views.service_view import Happening
 __all__ = [
     "Phase",
     "ServiceStatus",
+    "VariantFields",
     "classify_phase",
     "failure_fields",
     "object_of",
     "prewarm_phase",
     "record_of",
+    "variant_fields",
 ]
 
 _WARNINGS = frozenset({EventKind.WARNING, EventKind.REPLICA_EXITED, EventKind.REPLICA_UNREADY})
@@ -65,6 +68,21 @@ _RESIDENT_PHASES: dict[str, Phase] = {
     SupervisorState.STARTING: Phase.LOADING,
 }
 """In its supervisor's other states, a resident is on standby."""
+
+
+class VariantFields(NamedTuple):
+    """`spec.variants` and `status.variants` as JSON, which is made once and not for each snapshot."""
+
+    spec: Sequence[Mapping[str, Any]] = ()
+    status: Sequence[Mapping[str, Any]] = ()
+
+
+def variant_fields(plan: ServicePlan, statuses: Sequence[VariantStatus]) -> VariantFields:
+    """Describe a plan's variants. An adapter on this machine has its path in place of a claim."""
+    spec = {each.name: each.manifest() for each in plan.variants}
+    for name, wanted in plan.adapter_sources.items():
+        spec[name]["adapter"] = {"uri": wanted.source.uri}
+    return VariantFields(tuple(spec.values()), tuple(each.manifest() for each in statuses))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -112,6 +130,7 @@ class ServiceStatus:
     usage: Mapping[str, Any] | None = None
     """`status.usage` as JSON."""
     update: UpdateStatus | None = None
+    variants: VariantFields = field(default_factory=VariantFields)
     routed: bool = True
     """False until the gateway has read the service's document."""
 
@@ -234,6 +253,7 @@ def object_of(status: ServiceStatus) -> dict[str, Any]:
                 "requestsToWake": int(plan.endpoint.optional.get(names.ENV_REQUESTS_TO_WAKE, 0)) or None,
             }
         ),
+        "variants": list(status.variants.spec) or None,
     }
     annotations = {names.ANNOTATION_KEEP: plan.keep.text} if plan.keep is not None else {}
     annotations |= shortage_annotation(plan.notes)
@@ -256,10 +276,11 @@ def object_of(status: ServiceStatus) -> dict[str, Any]:
         "recentActivations": [record_of(each) for each in status.former],
         "update": status.update and status.update.manifest(),
         "usage": status.usage,
+        "variants": list(status.variants.status) or None,
     }
     return {
         "metadata": {"namespace": plan.namespace, "name": plan.name, "annotations": annotations},
-        "spec": spec,
+        "spec": _present(spec),
         "status": _present(fields),
     }
 

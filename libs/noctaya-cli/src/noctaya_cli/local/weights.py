@@ -7,8 +7,8 @@ import asyncio
 import json
 import os
 import tempfile
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -119,14 +119,17 @@ async def fetch_weights(
 
 
 def _environment(download: Download) -> dict[str, str]:
+    return agent_variables(ENDPOINT=download.endpoint, REGION=download.region, SECRET_DIR=download.secret)
+
+
+def agent_variables(**given: object) -> dict[str, str]:
+    """Return the agent's environment, with those of the `given` settings that have a value."""
     settings = {
         "LISTEN_ADDR": "127.0.0.1:0",
         "TERMINATION_LOG": os.devnull,
         "LOG_LEVEL": "info",  # the port of its progress is in its log
         "PRUNE": "false",  # all models of this machine share the cache
-        "ENDPOINT": download.endpoint,
-        "REGION": download.region,
-        "SECRET_DIR": download.secret,
+        **given,
     }
     ours = {f"{_PREFIX}{name}": str(value) for name, value in settings.items() if value}
     # The agent's defaults suit an unattended Job. Here a user waits, and should soon learn of a dead network.
@@ -135,8 +138,7 @@ def _environment(download: Download) -> dict[str, str]:
 
 async def _supervise(agent: Child, log: Path, progress: Callable[[DownloadProgress], None]) -> Exit:
     """Report progress until the agent ends. It is gone when this returns or raises."""
-    ending = asyncio.ensure_future(agent.wait())
-    try:
+    async with supervised(agent) as ending:
         progress(DownloadProgress())
         async with httpx.AsyncClient(trust_env=False, verify=False) as client:  # noqa: S501 - no TLS on loopback
             port = 0
@@ -145,6 +147,14 @@ async def _supervise(agent: Child, log: Path, progress: Callable[[DownloadProgre
                 if port and (current := await _read_progress(client, port)):
                     progress(current)
         return ending.result()
+
+
+@asynccontextmanager
+async def supervised(agent: Child) -> AsyncIterator[asyncio.Future[Exit]]:
+    """Give the agent's end to wait for. If it still runs afterwards, it is stopped."""
+    ending = asyncio.ensure_future(agent.wait())
+    try:
+        yield ending
     finally:
         agent.terminate()
         try:

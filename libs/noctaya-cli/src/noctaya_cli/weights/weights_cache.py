@@ -3,6 +3,7 @@
     $XDG_CACHE_HOME/noctaya/weights/hf-0123456789abcdef           a model, written by the prewarm agent
                                     hf-0123456789abcdef.partial   its unfinished download
                                     ollama-0123456789abcdef       Ollama's store for one service
+                                    adapters-0123456789abcdef     the adapters of one service
                                     hf-0123456789abcdef.source    what the entry holds, as one line
 
 A model's files may be symbolic links into Hugging Face's cache, which is never written or cleaned.
@@ -29,7 +30,7 @@ from noctaya_service.weights.hub_cache import are_unchanged
 from noctaya_cli.state import home_directory
 
 _ENTRY: Final = re.compile(
-    r"(?P<entry>(?:hf|modelscope|s3|ollama)-[0-9a-f]{16})(?:\.source|\.partial|\.old-[0-9a-f]+|\.lock\.\d+)?"
+    r"(?P<entry>(?:hf|modelscope|s3|ollama|adapters)-[0-9a-f]{16})(?:\.source|\.partial|\.old-[0-9a-f]+|\.lock\.\d+)?"
 )
 OLLAMA_COPY: Final = " (Ollama's copy)"
 """Ends the source of an entry that is Ollama's store."""
@@ -73,6 +74,9 @@ class Entry:
         """What it holds, for a sentence. The source of a copy may be the user's own file."""
         if self.links is not None:
             return f"{'the downloaded part of' if self.links.downloaded else 'the links to'} {self.source}"
+        if self.directory.name.startswith("adapters-"):
+            base, _, contents = self.source.removesuffix(")").rpartition(" (")
+            return f"the copy of the {contents} for {base}"
         original = self.source.removesuffix(OLLAMA_COPY)
         return self.source if original == self.source else f"Ollama's copy of {original}"
 
@@ -208,7 +212,7 @@ def _read_entry(directory: Path) -> Entry | None:
         source=source,
         size=sum(map(_disk_usage, folders)),
         used=used,
-        complete=directory.name.startswith("ollama-") or marked_files(directory) is not None,
+        complete=directory.name.startswith(("ollama-", "adapters-")) or marked_files(directory) is not None,
         in_use=in_use,
         links=read_links(directory),
     )

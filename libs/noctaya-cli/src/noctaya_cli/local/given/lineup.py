@@ -299,6 +299,9 @@ class Lineup:
         file_names = {model.alias: (name,) for name, (_, model) in self.sources.items() if model.alias}
         aliases = self._unused_hub_names() | file_names | aliases
         absent = left_out.keys() - models.keys() - self.commands.models.keys()
+        vacant = absent - {each.name for each in self.written.services}
+        bases = {name: entry.service for name, entry in file.bases.items() if name not in known}
+        aliases = {name: (base,) for name, base in bases.items() if base in vacant} | aliases
         aliases |= without_absent(aliases, absent, remotes=self._remote_names)
         return replace(self, left_out=left_out, aliases=aliases, origins=origins)
 

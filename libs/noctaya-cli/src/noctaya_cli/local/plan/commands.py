@@ -9,7 +9,8 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_core.engine.families import FAMILIES
 
 from noctaya_cli.local.plan.loopback import ALL_INTERFACES, CONTAINER_RISKS, UNCONFINED
-from noctaya_cli.local.plan.planning import Provisions, plan_service
+from noctaya_cli.local.plan.planning import plan_service
+from noctaya_cli.local.plan.provisions import Provisions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.models.file.command import PORT
 from noctaya_cli.planner.commands import CommandModel

@@ -16,6 +16,7 @@ from noctaya_api.aliases import Targets, alias_fields
 from noctaya_api.duration import format_duration
 from noctaya_api.keep import Keep
 from noctaya_api.messages.prompt_cache import SAVE_SECONDS
+from noctaya_api.messages.variants import DOCUMENT_FIELD, VariantTable
 from noctaya_api.v1alpha1.llmservice_scaling import AccessLog
 from noctaya_core.engine.described import with_pin
 from noctaya_core.gateway_environment import document_settings
@@ -110,6 +111,7 @@ class Route:
     """Of the engine that runs now, if that has standby."""
     keep: Keep | None = None
     """The pin or sleep that is in force."""
+    variants: VariantTable | None = None
 
 
 def left_out_route(
@@ -218,6 +220,8 @@ def service_document(
             "hosts": [f"{service.name}.localhost"],
             "catchAll": not (service.aliases or route.by_name),
         }
+    if route.variants is not None:
+        document[DOCUMENT_FIELD] = route.variants.document()
     if route.listen is not None:
         document["listenAddr"] = address(*route.listen)
     return document | document_settings(settings)

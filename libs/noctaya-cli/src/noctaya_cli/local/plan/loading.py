@@ -28,12 +28,14 @@ from noctaya_cli.local.plan.engine_environment import (
     with_engine_key,
     without_inherited,
 )
-from noctaya_cli.local.plan.planning import Provisions, plan_service, standby_obstacle, with_standby
+from noctaya_cli.local.plan.planning import plan_service, standby_obstacle, with_standby
 from noctaya_cli.local.plan.protection import check_keys, key_warnings
+from noctaya_cli.local.plan.provisions import Provisions
 from noctaya_cli.local.plan.remote import plan_remotes, with_alias_notes, with_fallbacks
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import fallback_warnings
 from noctaya_cli.local.plan.threads import with_thread_limit
+from noctaya_cli.local.plan.variants import check_variant_names
 from noctaya_cli.local.prompt_cache.support import with_disk_cache
 from noctaya_cli.machine.builds import device_names, version_text
 from noctaya_cli.machine.hardware import describe_shortage
@@ -82,6 +84,7 @@ def plan_run(written: Manifests, options: RunOptions, *, path: str) -> list[Serv
         plans = with_fallbacks([*_plan_all(written, options, path=path), *plan_remotes(written, options)])
     except PlanError as error:
         raise OptionError(error.located(manifests.places)) from error
+    check_variant_names(plans, aliases)
     apart = any(gateway.spec.operations_port for gateway in manifests.gateways)
     leading_to = aliases_by_target(aliases)
     plans = [replace(plan, aliases={**plan.aliases, **leading_to[plan.name]}) for plan in plans]
@@ -175,6 +178,7 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
         accelerators=options.accelerators,
         expose_engines=options.expose_engines,
         capacity=options.capacity,
+        models_file=options.models_file,
     )
     services = behind_gateways(written.services, written.gateways)
     runtimes = [resolve_runtime(service, written.runtimes) for service in services]
@@ -207,11 +211,12 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
 
 
 def volumes_of(model: PlannedModel | CommandModel) -> dict[str, Path]:
-    """Return the claim that stands for the folder of a given model's weights, if they need no download."""
+    """Return the claims that stand for a given model's weights and adapters, if they need no download."""
     if isinstance(model, CommandModel):
         return {model.spec.name: model.folder}
     contents = model.spec.files
-    return {} if contents.source else {model.spec.name: contents.directory}
+    weights = {} if contents.source else {model.spec.name: contents.directory}
+    return weights | model.spec.adapter_claims
 
 
 def _plan_given(
@@ -301,6 +306,8 @@ def hold_weights(plans: Sequence[ServicePlan]) -> None:
                 hold(plan.weights.directory, plan.model + (f" ({', '.join(chosen)})" if chosen else ""))
             if plan.engine_store is not None:
                 hold(plan.engine_store, plan.model + OLLAMA_COPY)
+            if plan.adapter_base is not None:
+                hold(plan.adapter_base.directory, plan.adapters_label)
     except OSError as error:
         raise OptionError(
             f"{error.filename or 'the cache'}: {error.strerror or error}; XDG_CACHE_HOME moves the cache"

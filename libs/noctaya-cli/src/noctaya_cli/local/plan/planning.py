@@ -8,8 +8,8 @@ is refused with a message that says how; what is merely different becomes a note
 import math
 import os
 import shutil
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from noctaya_api.duration import format_duration
@@ -23,7 +23,6 @@ from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.described import description_environment, with_idle_time
-from noctaya_core.engine.description import Build
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.options import options
 from noctaya_core.engine.plan import EnginePlan
@@ -55,6 +54,7 @@ from noctaya_cli.fit.size import Capacity, Size
 from noctaya_cli.local.plan.loopback import on_loopback
 from noctaya_cli.local.plan.own_files import with_own_files
 from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, LazyModel, Probe, Probes, TcpSocket
+from noctaya_cli.local.plan.provisions import Provisions
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import (
     PORT_VARIABLE,
@@ -73,6 +73,7 @@ from noctaya_cli.local.plan.storage import (
     with_local_folders,
     with_offline_mode,
 )
+from noctaya_cli.local.plan.variants import with_variants
 from noctaya_cli.machine.builds import find_command, installed_build
 from noctaya_cli.manifests.mistakes import likely_mistakes
 from noctaya_cli.manifests.pod_template import apply_templates
@@ -92,28 +93,6 @@ UNUSED_SIZE = (
     "resources.fraction is not used. Models share memory by size only if a manifest has a size when the run "
     "starts, --accelerators is not given, and the devices' memory is known"
 )
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Provisions:
-    """What this machine offers in place of a cluster.
-
-    `volumes`: directory of each PersistentVolumeClaim. `secrets`: directory of each Secret, one file a key.
-    `path`: where programs are looked up (the value of PATH). `accelerators`: how many there are, None when
-    they are not counted. `expose_engines`: engines listen where their manifests say, not on loopback.
-    `capacity`: the memory that models share by their sizes, None when they take whole accelerators.
-    `build`: the program that the planner has found for a given model, None for a manifest's.
-    `source`: the file or folder of such a model, if it is given by its path.
-    """
-
-    volumes: Mapping[str, Path] = field(default_factory=dict)
-    secrets: Mapping[str, Path] = field(default_factory=dict)
-    path: str = ""
-    accelerators: int | None = None
-    expose_engines: bool = False
-    capacity: Capacity | None = None
-    build: Build | None = None
-    source: Path | None = None
 
 
 def _cluster_only_notes(service: LLMService) -> Iterator[Note]:
@@ -207,6 +186,7 @@ def plan_service(
         standby=standby,
         rolls_back=service.spec.update_policy in {UpdatePolicy.ROLLBACK, UpdatePolicy.VERIFY},
     )
+    plan = with_variants(plan, service, engine.adapter_support, provisions)
     in_volume = volumes[source.claim] / source.subpath if source.scheme is Scheme.PVC else None
     return with_own_files(plan, provisions.source or in_volume)
 

@@ -17,7 +17,8 @@ from noctaya_core.manifests.loading import Manifests, printable
 from noctaya_core.remote_models import fallback_problem, remote_problems
 
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.local.plan.planning import Provisions, locate_key
+from noctaya_cli.local.plan.planning import locate_key
+from noctaya_cli.local.plan.provisions import Provisions
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
 from noctaya_cli.manifests.rendering import DEFAULT_NAMESPACE, PlanError, subject_of

@@ -10,13 +10,16 @@ from typing import Protocol
 from noctaya_api import names
 from noctaya_api.aliases import Targets
 from noctaya_api.keep import Keep
+from noctaya_api.messages.adapters import Location, WantedAdapter
 from noctaya_api.messages.standby import EngineSettings
 from noctaya_api.model_source import ALL_FILES, FileFilter
 from noctaya_api.turn_limits import YIELD_TIMEOUT
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmgateway import RemoteModel
+from noctaya_api.v1alpha1.llmservice_variants import Variant
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.adapters import AdapterSupport, EngineAdapters
 from noctaya_core.engine.expansion import expand, expand_environment
 from noctaya_core.scaling.schedules import Window
 
@@ -231,6 +234,18 @@ class DiskCache:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AdapterBase:
+    """The model and the engine that a service's adapters must fit."""
+
+    directory: Path
+    """The entry of our cache that holds them."""
+    location: Location
+    family: Family
+    version: tuple[int, ...]
+    support: AdapterSupport
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ServicePlan:
     """One LLMService, ready to run. `notes` say what is different from a cluster."""
 
@@ -278,6 +293,18 @@ class ServicePlan:
     """Why its program is not expected to start."""
     remote: RemoteModel | None = None
     """The server that answers, for a plan that has no engine."""
+    variants: tuple[Variant, ...] = ()
+    adapter_sources: Mapping[str, WantedAdapter] = field(default_factory=dict)
+    """By the variant's name."""
+    adapter_base: AdapterBase | None = None
+    """None for an engine that was planned without adapters."""
+    adapters: EngineAdapters | None = None
+    """Those that `container` has, once they are checked."""
+
+    @property
+    def adapters_label(self) -> str:
+        """What `noctaya cache` calls the entry with its adapters."""
+        return f"{self.model} (adapters of {self.name})"
 
     @property
     def fallback(self) -> str:

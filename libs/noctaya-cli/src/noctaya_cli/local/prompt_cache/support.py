@@ -69,6 +69,8 @@ def _obstacle(placement: Placement, line: CommandLine) -> str:
     build = placement.engine.build
     if placement.family is not Family.LLAMACPP:
         return f"it needs llama.cpp, and this model runs on {placement.traits.title}"
+    if placement.spec.has_adapters:
+        return "a saved conversation doesn't say which variant's adapter it belongs to"
     tasks = {placement.model.task or Task.GENERATE, *placement.traits.settings(line).tasks}
     if tasks != {Task.GENERATE}:
         return "this model has no conversations"

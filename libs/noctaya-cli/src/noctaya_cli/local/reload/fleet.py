@@ -209,9 +209,7 @@ class Fleet:
 
     async def close(self) -> None:
         """End all replicas and downloads."""
-        await asyncio.gather(
-            self._downloads.close(), *(slot.service.close() for slot in self._slots.values())
-        )
+        await asyncio.gather(self._downloads.close(), *(slot.close() for slot in self._slots.values()))
 
     def kill(self) -> None:
         """SIGKILL all replicas and downloads; `close` still has to be awaited."""
@@ -285,7 +283,9 @@ class Fleet:
         """Let `noctaya cache` delete the entries that no service has or will have."""
         plans = [*self.plans, *self._ways_back(), *(slot.service.plan for slot in self._slots.values())]
         downloads = {plan.weights.directory for plan in plans if plan.weights}
-        release_others(downloads | {plan.engine_store for plan in plans if plan.engine_store})
+        adapters = {plan.adapter_base.directory for plan in plans if plan.adapter_base}
+        adapters.update(*(slot.variants.directories for slot in self._slots.values()))
+        release_others(downloads | adapters | {plan.engine_store for plan in plans if plan.engine_store})
 
     def _ways_back(self) -> list[ServicePlan]:
         return [plan for slot in self._slots.values() if (plan := slot.update.way_back)]
@@ -312,6 +312,7 @@ class Fleet:
             by_name=by_name,
             supervisor_port=slot.service.supervisor_port,
             keep=slot.service.keep,
+            variants=slot.variant_table(),
         )
 
     def _service_event(self, event: Event) -> None:

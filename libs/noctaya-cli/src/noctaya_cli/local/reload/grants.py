@@ -4,6 +4,7 @@ The files have mistakes, so each value is read by itself. A value that is wrong 
 """
 
 import os
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -57,6 +58,8 @@ class Grants:
     aliases: Targets = field(default_factory=dict)
     mentioned: frozenset[str] = frozenset()
     """The names in a models file, also those in a wrong place or with a wrong value."""
+    words: frozenset[str] = frozenset()
+    """All names and values in the files. A variant whose name is not among them has been deleted."""
     keys: Path | None = None
     """The key file that a models file names."""
     is_whole: bool = False
@@ -89,7 +92,18 @@ def read_file_grants(path: Path) -> Grants:
         models[service] = Grant(fallback=fallback, server=_server_of_entry(path, name, entries[name]))
         if name != service:
             found.setdefault(name, (service,))
-    return Grants(models=models, aliases=found, mentioned=mentioned, keys=key_file, is_whole=True)
+    return Grants(
+        models=models,
+        aliases=found,
+        mentioned=mentioned,
+        words=_words(sections),
+        keys=key_file,
+        is_whole=True,
+    )
+
+
+def _words(document: object) -> frozenset[str]:
+    return frozenset(re.findall(r"[\w./-]+", str(document)))
 
 
 def _server_of_entry(path: Path, name: str, entry: object) -> tuple[str, str, Path | None] | None:
@@ -104,10 +118,12 @@ def _server_of_entry(path: Path, name: str, entry: object) -> tuple[str, str, Pa
 def read_manifest_grants(snapshot: Snapshot, options: RunOptions) -> Grants:
     """Read what the manifests among the files of a snapshot grant."""
     services, gateways = list[LLMService](), list[LLMGateway]()
+    words = frozenset[str]()
     is_whole = STANDARD_INPUT not in options.files
     for path in (each for each in snapshot.files if each != options.models_file):
         try:
             objects = list(_objects_in(path))
+            words |= _words(objects)
             services += (_service(each) for each in objects if each["kind"] == names.LLMSERVICE_KIND)
             gateways += (_gateway(each) for each in objects if each["kind"] == names.LLMGATEWAY_KIND)
         except (OSError, UnusableFile, YamlError, ValueError):
@@ -126,7 +142,9 @@ def read_manifest_grants(snapshot: Snapshot, options: RunOptions) -> Grants:
         others = {each.name for each in services} - {each.name for each in served_by(gateway, services)}
         for alias, targets in parse_aliases(spec.aliases).targets.items():
             aliases.setdefault(alias, tuple(name for name in targets if name not in others))
-    return Grants(models=models, aliases=aliases, is_whole=is_whole and bool(services or gateways))
+    return Grants(
+        models=models, aliases=aliases, words=words, is_whole=is_whole and bool(services or gateways)
+    )
 
 
 def _objects_in(path: Path) -> Iterator[Mapping[str, Any]]:

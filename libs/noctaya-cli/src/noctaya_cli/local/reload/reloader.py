@@ -108,6 +108,8 @@ def with_engine_of(running: ServicePlan, wanted: ServicePlan) -> ServicePlan:
         container=running.container,
         weights=running.weights,
         files=running.files,
+        adapter_base=running.adapter_base,
+        adapters=running.adapters,
         family=running.family,
         engine_version=running.engine_version,
         defect=running.defect,
@@ -148,6 +150,10 @@ def needs_restart(started: Sequence[ServicePlan], now: Sequence[ServicePlan]) ->
             f"until you start the run again, Ctrl-C still gives answers at most {format_duration(drain)}"
         )
     return found
+
+
+def _variant_names(plans: Sequence[ServicePlan]) -> set[str]:
+    return {variant.name for plan in plans for variant in plan.variants}
 
 
 class _Edit(NamedTuple):
@@ -333,7 +339,8 @@ class Reloader:
         changes = compare(self._services.plans, edit.plans)
         loses_keys_line = edit.options.keeps_file_keys and not self.options.keeps_file_keys
         lost_files = self._applied.files.keys() - self._seen.files.keys()
-        return bool(changes.removed or changes.unlocked or loses_keys_line or lost_files)
+        lost_variants = _variant_names(self._services.plans) - _variant_names(edit.plans)
+        return any((changes.removed, changes.unlocked, loses_keys_line, lost_files, lost_variants))
 
     def _read_grants(self) -> tuple[Grants, Grants]:
         path = self.options.models_file

@@ -5,6 +5,7 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 
+from noctaya_api.messages.variants import VariantTable
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
 from noctaya_cli.local.events import EventKind, EventLog, note_event
@@ -13,6 +14,7 @@ from noctaya_cli.local.plan.service_plan import DiskCache, Download, ServicePlan
 from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
 from noctaya_cli.local.reload.update import Update
+from noctaya_cli.local.reload.variants import Variants
 from noctaya_cli.local.sentences import describe_progress
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import Phase, ServiceStatus
@@ -22,6 +24,8 @@ from noctaya_cli.models.on_disk.model_files import ModelFiles, as_known
 PROGRESS_INTERVAL = 10.0
 """Seconds between two events about the progress of one download."""
 INTERRUPTED = "noctaya run was stopped, and resumes the download when it is started again"
+_ROLLED_BACK = "the engine with this adapter has failed, and the previous settings are running"
+_NO_BASE = "the download of its model has failed"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +46,10 @@ class SlotHost:
     """Whether failed downloads are tried again without an edit."""
 
 
+def _adapters_of(plan: ServicePlan | None) -> object:
+    return plan and (plan.adapter_base, plan.adapters)
+
+
 class Slot:
     """Brings one service to its `wanted` plan.
 
@@ -59,6 +67,16 @@ class Slot:
         self.former: ServicePlan | None = None
         """What the gateway knew when the last rollout began."""
         self.update = Update(plan, lambda kind, text: self._emit(kind, text=text))
+        self.variants = Variants(
+            host.downloads,
+            replicas=lambda: self.service.replicas.replicas,
+            changed=self._adapters_changed,
+            say=lambda kind, text: self._emit(kind, text=text),
+        )
+        self._equipped = plan
+        """`wanted` with its files and adapters."""
+        self._status: tuple[ServiceStatus, ServiceStatus] | None = None
+        """The service's last snapshot, and the same with the variants."""
         self._chosen = plan
         """`wanted`, or the last good revision in its place."""
         self._files = plan.files
@@ -89,23 +107,57 @@ class Slot:
     @property
     def serves(self) -> bool:
         """Whether a request would get an answer from a model."""
-        return self._opened and self.has_weights and self.wanted is not None
+        if self.wanted is None or self.service.file_watch.awaits_adapters:
+            return False
+        return self._opened and self.has_weights
 
     def status(self) -> ServiceStatus:
         """A snapshot for people, for whom a download that they have stopped is no failure."""
-        status = self.service.status()
+        status = self._with_variants(self.service.status())
         if self._interrupted and not self.has_weights:
             return replace(status, phase=Phase.PREWARMING, reason=INTERRUPTED)
         return status
 
+    def _with_variants(self, status: ServiceStatus) -> ServiceStatus:
+        """Return the same object while nothing changes, as a service that rests does."""
+        fields = self.variants.fields
+        if not fields.spec:
+            return status
+        if self._status is None or self._status[0] is not status or self._status[1].variants is not fields:
+            self._status = status, replace(status, variants=fields)
+        return self._status[1]
+
+    def variant_table(self) -> VariantTable | None:
+        """Return what the gateway should know of the variants of `plan`."""
+        failure = ""
+        if self.update.is_rolled_back:
+            failure = _ROLLED_BACK
+        elif self.transfer is not None and self.transfer.error is not None:
+            failure = _NO_BASE
+        self.variants.report(self.plan, wanted=self._equipped, running=self.service.plan, failure=failure)
+        return self.variants.table
+
     def follow(self) -> None:
-        """Act on `wanted` and on the state of its download."""
+        """Act on `wanted`, and on the state of its download and its adapters."""
         if self.wanted is not None:
-            downloads = self._host.downloads.missing(self.wanted.weights) is not None
-            chosen = self.update.choose(self._with_files(self.wanted), self.service, downloads=downloads)
-            self._chosen = self._with_files(chosen)
+            wanted = self._equipped = self.variants.equip(
+                self._with_files(self.wanted), running=self.service.plan, good=self.update.last_good
+            )
+            downloads = self._host.downloads.missing(wanted.weights) is not None
+            waits = downloads or self.variants.are_awaited(wanted)
+            self._chosen = self._with_files(self.update.choose(wanted, self.service, downloads=waits))
+        are_coming = self.variants.are_awaited(self._chosen)
+        if are_coming:  # before the end of a download lets a replica start
+            self.service.file_watch.await_adapters(are_coming=True)
         self._bring_to(self._chosen if self.wanted else None)
+        if not (are_coming or self._ending.is_set()):
+            self.service.file_watch.await_adapters(are_coming=False)
         self._review()
+
+    def _adapters_changed(self) -> None:
+        if not self._stopped:
+            self.follow()
+            self._host.changed()
 
     def accept_files(self, files: ModelFiles) -> None:
         """Serve this version of its files from now on."""
@@ -120,7 +172,11 @@ class Slot:
         if self._stopped or self._ending.is_set():
             return
         was_rolled_back, way_back = self.update.is_rolled_back, self.update.way_back
+        good = self.update.last_good
         self.update.review(self.service)
+        if self.variants.directories and _adapters_of(good) != _adapters_of(self.update.last_good):
+            # The former folders may go. Not at once: the service may be changing its replicas.
+            asyncio.get_running_loop().call_soon(self._adapters_changed)
         if self.update.is_rolled_back != was_rolled_back:
             self.follow()
             if self._ending.is_set():
@@ -139,14 +195,16 @@ class Slot:
         if wanted is None or self._ending.is_set():
             self._ending.set()
             return
-        if not service.can_update(wanted) and service.can_roll and can_serve_together(service.plan, wanted):
+        awaits_adapters = self.variants.are_awaited(wanted)
+        if not awaits_adapters and self._can_change_in_place(wanted):
             self.former = self.plan
             self._update(wanted)
         same_engine = service.can_update(wanted) and wanted.weights == service.plan.weights
         if (plan := wanted if same_engine else with_engine_of(service.plan, wanted)) != service.plan:
             self._update(plan)
         if not same_engine:
-            if self.transfer is None or not self.has_weights:
+            is_complete = self.transfer is None and not awaits_adapters
+            if is_complete or not self.has_weights:
                 self._ending.set()
         elif self.transfer is not None:
             self.has_weights = False
@@ -155,10 +213,27 @@ class Slot:
             self.has_weights = True
             service.set_prewarm(PrewarmStatus(state=PrewarmState.COMPLETE))
 
+    def _can_change_in_place(self, wanted: ServicePlan) -> bool:
+        """Tell whether the service can take another engine without being replaced itself."""
+        service = self.service
+        if service.can_update(wanted) or not can_serve_together(service.plan, wanted):
+            return False
+        if service.replicas.replicas:
+            return service.can_roll
+        return wanted.adapters != service.plan.adapters
+
+    async def close(self) -> None:
+        """End its replicas, and only then let go of their adapters."""
+        await self.service.close()
+        await self.variants.close()
+
     def interrupt(self) -> None:
         """The run stops: requests that wait for a download, or for the next engine, wait in vain."""
         self._stopped = True
-        if self._ending.is_set():
+        self.variants.stop()
+        if self.variants.table is not None:
+            self._host.changed()
+        if self._ending.is_set() or self.service.file_watch.awaits_adapters:
             self._host.refuse_held(self.name, "noctaya run is stopping, and starts no more models")
         transfer, self.transfer = self.transfer, None
         if transfer is not None and transfer.error is None:
@@ -186,6 +261,8 @@ class Slot:
                 self.service.forget_failures()  # now, since the former engine may take long to end
             await self.service.close()
             if self.wanted is None:
+                await self.variants.close()
+            if self.wanted is None:  # an edit may have brought it back meanwhile
                 self.service.forget_requests()
             if self.wanted is None or self._stopped:
                 return

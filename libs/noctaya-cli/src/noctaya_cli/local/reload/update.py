@@ -56,9 +56,14 @@ class Update:
         """Whether it has failed that too, so that being ready counts."""
 
     @property
+    def last_good(self) -> ServicePlan | None:
+        """The last plan that has served, whatever the policy is."""
+        return self._good.plan if self._good else None
+
+    @property
     def way_back(self) -> ServicePlan | None:
         """The plan whose weights must stay."""
-        return self._good.plan if self._good and self._wanted.rolls_back else None
+        return self.last_good if self._wanted.rolls_back else None
 
     @property
     def is_rolled_back(self) -> bool:

@@ -1,6 +1,7 @@
 """The part of a refused edit that applies all the same: what it takes away. Pure.
 
-A deleted model, fallback or remote model is gone, and aliases, keys and origins are as the files have them.
+A deleted model, variant, fallback or remote model is gone.
+Aliases, keys and origins are as the files have them.
 No model is added, no engine is changed, and no model loses its keys.
 """
 
@@ -15,8 +16,10 @@ from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.loading import aliases_by_target
 from noctaya_cli.local.plan.remote import with_fallbacks, without_fallback
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.plan.variants import only_variants
 from noctaya_cli.local.reload.grants import Grant, Grants
 from noctaya_cli.planner.manifests import hub_aliases
+from noctaya_cli.views.origin import Origin
 
 _LIMITS: Final = (names.ENV_KEY_REQUESTS_PER_MINUTE, names.ENV_KEY_CONCURRENT_REQUESTS)
 _CHANGED: Final = "its entry has changed in an edit that is refused"
@@ -39,6 +42,8 @@ def withdraw(
             left_out[plan.name] = _CHANGED
             continue
         now = plan if grant is None or plan.fallback == grant.fallback else without_fallback(plan)
+        if source.is_whole and (source is file or plan.origin is Origin.MANIFEST):
+            now = only_variants(now, source.words)
         if not options.api_key_file and now.endpoint.api_key_file in {None, options.file_keys}:
             now = replace(now, endpoint=replace(now.endpoint, api_key_file=keys))
         if access := manifests.models.get(plan.name):

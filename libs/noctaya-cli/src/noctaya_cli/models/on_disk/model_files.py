@@ -1,5 +1,6 @@
 """The weights, configuration and tokenizer of a model on this machine, as `stat` sees them."""
 
+import os
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -7,6 +8,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from noctaya_api.gguf_names import is_gguf, shards
+from noctaya_service.weights.adapter_files import CONFIG
 
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.on_disk.local_listing import list_path
@@ -26,6 +28,7 @@ _FURTHER_SETTINGS: Final = re.compile(
     r"(generation|tokenizer|\w*processor|\w*quant\w*)_config\.json|\w.*\.index\.json|merges\.txt"
     r"|(special_tokens_map|added_tokens|modules)\.json|chat_template\.(jinja|json)"
 )
+_ADAPTER_DEPTH: Final = 3
 
 
 class FileStamp(NamedTuple):
@@ -38,11 +41,18 @@ class FileStamp(NamedTuple):
 
 ModelFiles = Mapping[Path, Mapping[Path, FileStamp]]
 """The files behind each path that an engine is given, which is a folder or a GGUF file."""
+AdapterFiles = Mapping[str, FileStamp]
+"""By their paths, which stay text because a run polls hundreds of adapters."""
 
 
 def read_model_files(paths: Iterable[Path]) -> ModelFiles:
     """Look at what the paths hold now, through any links. Opens no file."""
     return {path: _stamps(path) for path in paths}
+
+
+def read_adapter_files(paths: Iterable[Path]) -> Mapping[Path, AdapterFiles]:
+    """Do the same for adapters. A trainer's checkpoints count only while it has saved no result."""
+    return {path: _adapter_stamps(str(path), depth=_ADAPTER_DEPTH) for path in paths}
 
 
 def as_known(files: ModelFiles, known: ModelFiles) -> ModelFiles:
@@ -93,6 +103,25 @@ def _stamps(path: Path) -> dict[Path, FileStamp]:
             with suppress(FileNotFoundError):
                 found = file.stat()
                 stamps[file] = FileStamp(found.st_ino, found.st_mtime_ns, found.st_size)
+    return stamps
+
+
+def _adapter_stamps(path: str, *, depth: int) -> dict[str, FileStamp]:
+    try:
+        with os.scandir(path) as listing:
+            entries = {each.name: each for each in listing if not each.name.startswith(".")}
+    except (OSError, ValueError):
+        return {str(file): stamp for file, stamp in _stamps(Path(path)).items()}
+    stamps = {}
+    for name, entry in entries.items():
+        with suppress(OSError):
+            if entry.is_dir():
+                is_checkpoint = name.startswith("checkpoint-")
+                if depth and not (is_checkpoint and CONFIG in entries):
+                    stamps |= _adapter_stamps(entry.path, depth=depth - 1)
+            elif name.startswith("adapter_") or is_gguf(name):
+                found = entry.stat()
+                stamps[entry.path] = FileStamp(found.st_ino, found.st_mtime_ns, found.st_size)
     return stamps
 
 

@@ -1,0 +1,281 @@
+"""Keeps the checked adapters of one base in step with their sources."""
+
+import asyncio
+import math
+from collections.abc import Callable, Collection, Mapping
+from contextlib import closing, suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from noctaya_api.messages import adapters as agent
+from noctaya_core.engine.adapters import AdapterVersion
+from noctaya_core.variants import AdapterResult
+from noctaya_service.process.threads import in_daemon_thread
+
+from noctaya_cli.local.adapters.agent import Results, bring_adapters
+from noctaya_cli.local.adapters.folders import Folders, variant_of
+from noctaya_cli.local.file_watch import SETTLE_TIME
+from noctaya_cli.local.plan.service_plan import AdapterBase, ServicePlan
+from noctaya_cli.models.on_disk.model_files import AdapterFiles, read_adapter_files
+from noctaya_cli.models.on_disk.mounts import PLAN_SECONDS, MountHangs, hung_paths
+
+INTERVAL: Final = 1.0
+PATHS_PER_SECOND: Final = 100
+"""The most that are looked at. With more adapters, the looks are further apart."""
+PATIENCE: Final = 10.0
+"""Seconds for which a start, and the adapters that have passed, wait for slower adapters."""
+FIRST_RETRY: Final = 5.0
+LONGEST_RETRY: Final = 300.0
+_UNCHECKED: Final = AdapterResult(is_pending=True)
+
+
+def _now() -> float:
+    return asyncio.get_running_loop().time()
+
+
+@dataclass(eq=False)
+class _Adapter:
+    """One source of a variant, for one version of the base."""
+
+    wanted: agent.WantedAdapter
+    result: AdapterResult = _UNCHECKED
+    due: float = -math.inf
+    """When the agent is to look at it."""
+    pause: float = FIRST_RETRY
+    files: AdapterFiles | None = None
+    path: Path | None = field(init=False)
+
+    def __post_init__(self) -> None:
+        uri = self.wanted.source.uri
+        self.path = Path(uri) if uri.startswith("/") else None
+
+    def see(self, files: AdapterFiles) -> None:
+        if self.files not in (None, files):
+            self.due = _now() + SETTLE_TIME
+        self.files = files
+
+    def keep_only(self, folders: Collection[str]) -> None:
+        """Forget the versions whose folders have gone, and bring the newest again."""
+        before = self.result.versions
+        versions = tuple(each for each in before if each.folder in folders)
+        if versions[:1] != before[:1]:
+            self.result, self.due = _UNCHECKED, -math.inf
+        elif versions != before:
+            self.result = replace(self.result, versions=versions)
+
+    def take(self, found: agent.AdapterResult) -> None:
+        versions = self.result.versions
+        if good := (found.previous if found.cause else found):
+            new = AdapterVersion(folder=good.folder, digest=good.digest, rank=good.rank, file=agent.GGUF_FILE)
+            versions = tuple(dict.fromkeys((new, *versions)))
+        self.result = AdapterResult(
+            versions=versions,
+            is_pending=found.cause is agent.Cause.CHANGING,
+            failure=found.message if found.cause else "",
+        )
+        is_watched = self.path is not None and found.cause is agent.Cause.NOT_FOUND
+        if found.cause is None:
+            self.pause = FIRST_RETRY
+        elif found.cause.may_pass and not is_watched:
+            self.due = min(self.due, _now() + self.pause)
+            self.pause = min(2 * self.pause, LONGEST_RETRY)
+
+
+class Stock:
+    """The adapters in one entry of the cache; `want` them, and `run` until cancelled.
+
+    Args:
+        changed: called when `results` or `is_awaited` may have changed.
+        in_use: returns the folders that an engine may know.
+    """
+
+    def __init__(
+        self, base: AdapterBase, *, changed: Callable[[], None], in_use: Callable[[], Collection[str]]
+    ) -> None:
+        self.results: Mapping[str, AdapterResult] = {}
+        self.remarks: dict[str, str] = {}
+        """What the agent has said of the adapters that passed."""
+        self.is_paused = False
+        """Whether no check begins."""
+        self.is_swept = False
+        """Whether it has had its chance to delete the folders of the variants that have gone."""
+        self._base = base
+        self._changed = changed
+        self._in_use = in_use
+        self._folders = Folders(base.directory)
+        self._listed = set[str]()
+        self._hung = set[Path]()
+        self._base_version: object = None
+        self._sources: Mapping[str, agent.WantedAdapter] = {}
+        self._adapters: dict[str, _Adapter] = {}
+        self._checks: dict[asyncio.Task[None], set[_Adapter]] = {}
+        self._awaited_until: float | None = None
+        self._woken = asyncio.Event()
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether the first check against this base goes on, so that a start now would soon be repeated."""
+        return self._awaited_until is not None
+
+    def want(self, plan: ServicePlan, sources: Mapping[str, agent.WantedAdapter]) -> None:
+        """Have these adapters checked against the base of a plan. Each edit tries the failed ones again."""
+        assert plan.adapter_base is not None
+        self._base = plan.adapter_base
+        if (version := _version_of(plan, self._base)) != self._base_version:
+            self._base_version, self._adapters = version, {}
+            self._awaited_until = _now() + PATIENCE
+        elif sources is self._sources:
+            return
+        self._set_sources(sources)
+
+    def want_none(self) -> None:
+        """Give all adapters up, since the model no longer has any."""
+        if self._sources:
+            self._set_sources({})
+
+    def _set_sources(self, sources: Mapping[str, agent.WantedAdapter]) -> None:
+        self._sources = sources
+        self._adapters = {name: self._after_edit(each) for name, each in sources.items()}
+        for task, batch in self._checks.items():
+            if batch and batch.isdisjoint(self._adapters.values()):
+                task.cancel()
+        self.results = {name: each.result for name, each in self._adapters.items()}
+        self._woken.set()
+
+    def _after_edit(self, wanted: agent.WantedAdapter) -> _Adapter:
+        known = self._adapters.get(wanted.name)
+        if known is None:
+            return _Adapter(wanted)
+        if known.wanted != wanted:
+            return _Adapter(wanted, replace(_UNCHECKED, versions=known.result.versions))
+        if known.result.failure:
+            known.due = -math.inf
+        return known
+
+    async def run(self) -> None:
+        """Watch the sources and the cache. The agents are gone when this ends."""
+        with closing(self._folders):
+            async with asyncio.TaskGroup() as group:
+                while True:
+                    self._woken.clear()
+                    await self._look_at_cache()
+                    if not self.is_paused:
+                        await self._check_what_is_due(group)
+                    self._publish()
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(max(INTERVAL, len(self._adapters) / PATHS_PER_SECOND)):
+                            await self._woken.wait()
+
+    def _publish(self) -> None:
+        before = self.results, self.is_awaited
+        self.results = {name: each.result for name, each in self._adapters.items()}
+        if self._awaited_until is not None:
+            is_done = _UNCHECKED not in self.results.values()
+            if is_done or _now() >= self._awaited_until:
+                self._awaited_until = None
+        if (self.results, self.is_awaited) != before:
+            self._changed()
+
+    async def _look_at_cache(self) -> None:
+        def list_folders() -> set[str]:
+            self._folders.open()
+            return self._folders.names()
+
+        is_changing = bool(self._checks)
+        try:
+            listed = await in_daemon_thread(list_folders)
+        except OSError:  # the agent reports a cache that can't be written
+            self.is_swept = True
+            return
+        if is_changing:
+            return
+        known = {version.folder for each in self._adapters.values() for version in each.result.versions}
+        for folder in listed - self._listed - known:  # `noctaya add` or another run has brought it
+            if adapter := self._adapters.get(variant_of(folder)):
+                adapter.due = min(adapter.due, _now() + SETTLE_TIME)
+        self._listed = listed
+        for adapter in self._adapters.values():
+            adapter.keep_only(listed)
+        await self._sweep(listed)
+
+    async def _sweep(self, listed: set[str]) -> None:
+        in_use = listed.intersection(self._in_use())
+        is_last = not (in_use or self._adapters)
+        if spare := list(filter(self._is_spare, listed - in_use)):
+            await in_daemon_thread(partial(self._folders.delete, spare))
+        was_swept, self.is_swept = self.is_swept, is_last
+        if is_last and not was_swept:
+            self._changed()
+
+    def _is_spare(self, folder: str) -> bool:
+        """Until the agent has named a variant's last good version, any of its folders may be that."""
+        adapter = self._adapters.get(variant_of(folder))
+        if adapter is None:
+            return True
+        if adapter.due < math.inf or not adapter.result.versions:
+            return False
+        return folder != adapter.result.versions[0].folder
+
+    async def _check_what_is_due(self, group: asyncio.TaskGroup) -> None:
+        adapters = self._adapters
+        files = await self._read_files({each.path for each in adapters.values() if each.path})
+        if adapters is not self._adapters:  # an edit has come meanwhile
+            return
+        busy, batch = set[_Adapter]().union(*self._checks.values()), set[_Adapter]()
+        for adapter in adapters.values():
+            if adapter.path is not None:
+                adapter.see(files.get(adapter.path, {}))
+            if adapter.path in self._hung:
+                failure = str(MountHangs(adapter.path))
+                adapter.result = AdapterResult(versions=adapter.result.versions, failure=failure)
+            elif adapter.due <= _now() and adapter not in busy:
+                adapter.due = math.inf
+                batch.add(adapter)
+        if batch:
+            task = group.create_task(self._check(batch))
+            self._checks[task] = batch
+            task.add_done_callback(self._checks.pop)
+
+    async def _read_files(self, paths: set[Path]) -> Mapping[Path, AdapterFiles]:
+        """Look at the paths in one thread. Each gets its own only to find out whose mount hangs."""
+        suspects = self._hung & paths
+        while True:
+            self._hung = await in_daemon_thread(partial(hung_paths, suspects)) if suspects else set()
+            reading = in_daemon_thread(partial(read_adapter_files, paths - self._hung))
+            with suppress(TimeoutError):
+                async with asyncio.timeout(None if suspects is paths else PLAN_SECONDS):
+                    return await reading
+            suspects = paths
+
+    async def _check(self, batch: set[_Adapter]) -> None:
+        """Take each result out of the batch. Where each would restart the engine, they come together."""
+        first_delivery = (self._awaited_until or _now() + PATIENCE) - INTERVAL
+
+        def deliver(results: Results) -> None:
+            for adapter in [each for each in batch if each.wanted.name in results]:
+                batch.remove(adapter)
+                adapter.take(found := results[adapter.wanted.name])
+                self.remarks[found.name] = "" if found.cause else found.message
+            self._publish()
+
+        def progress(results: Results) -> None:
+            nonlocal first_delivery
+            if self._base.support.loads_on_demand or (results and _now() >= first_delivery):
+                first_delivery = math.inf
+                deliver(results)
+
+        # What is in the cache or on this machine must not queue behind a download.
+        cached = set(map(variant_of, self._listed))
+        queue = sorted(
+            batch, key=lambda each: (each.wanted.name not in cached, not each.path, each.wanted.name)
+        )
+        deliver(await bring_adapters(self._base, [each.wanted for each in queue], progress=progress))
+
+
+def _version_of(plan: ServicePlan, base: AdapterBase) -> object:
+    """Return what tells apart the contents of a base's path."""
+    path = Path(base.location.uri)
+    files = [stamps for each, stamps in plan.files.items() if path.is_relative_to(each)]
+    return files, plan.weights and plan.weights.revision
