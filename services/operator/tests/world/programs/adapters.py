@@ -28,7 +28,7 @@ from world.outside import Adapter, Weights
 from world.programs.engine import Engine
 
 SECONDS = 2
-_REPORT_LIMIT = 3500
+_REPORT_LIMIT = 3600
 
 
 class _Failed(Exception):
@@ -40,7 +40,10 @@ class _Failed(Exception):
 async def adapters(container: Container) -> None:
     container.on_healthy(lambda port, path: True)
     mount, name = split(container.value("--order"))
-    order = AdapterOrder.read(container.projections()[mount][name] if name else container.env[ENV_ORDER])
+    text = container.projections().get(mount, {}).get(name, container.env.get(ENV_ORDER))
+    if text is None:
+        raise Exit(1, f"{name} holds no order of adapters")
+    order = AdapterOrder.read(text)
     root = _Root(container, order)
     await asyncio.sleep(SECONDS)
     results = tuple(map(root.bring, order.adapters))
@@ -62,13 +65,13 @@ class _Root:
         self._container = container
         self._outside = container.state.outside
         self._order = order
-        self._disk, self._place = container.locate(container.value("--root"), to_write=True)
-        self._disk.files[f"{self._place}/.noctaya"] = File()
+        self._disk, self._place = container.locate(container.value("--root"))
+        self._write(".noctaya", File())
 
     def bring(self, wanted: WantedAdapter) -> AdapterResult:
-        memo = f"{self._place}/.noctaya/{wanted.name}"
+        memo = f".noctaya/{wanted.name}"
         question = repr((wanted.source, wanted.version, self._order.base_name))
-        last_question, last_digest = self._disk.files.get(memo, File()).memo
+        last_question, last_digest = self._disk.files.get(f"{self._place}/{memo}", File()).memo
         is_settled = question == last_question and not self._asks_again(wanted)
         digest = wanted.digest or (last_digest if is_settled else "")
         try:
@@ -78,7 +81,8 @@ class _Root:
             return AdapterResult(
                 name=wanted.name, cause=failure.cause, message=str(failure), previous=previous
             )
-        self._disk.files[memo] = File(memo=(question, result.digest))
+        if not wanted.digest:
+            self._write(memo, File(memo=(question, result.digest)))
         return result
 
     def prune(self, reported: set[str]) -> None:
@@ -92,6 +96,11 @@ class _Root:
             if self._is_known_to_an_engine(folder):
                 self._container.state.journal.early_removals.append(Work(self._container.pod, folder))
             self._disk.remove(f"{self._place}/{folder}")
+
+    def _write(self, path: str, file: File) -> None:
+        if self._disk.files.get(f"{self._place}/{path}") != file:
+            disk, place = self._container.locate(f"{self._container.value('--root')}/{path}", to_write=True)
+            disk.files[place] = file
 
     def _asks_again(self, wanted: WantedAdapter) -> bool:
         return "--update" in self._container.words or wanted.source.uri.startswith("/")
@@ -123,6 +132,8 @@ class _Root:
         return adapter
 
     def _ask(self, source: Location) -> list[Adapter]:
+        if "--offline" in self._container.words:
+            raise _Failed(Cause.UNAVAILABLE, f"{source.uri} is not here, and offline mode is on")
         self._container.state.journal.adapter_lookups.append(Work(self._container.pod, source.uri))
         if "hub" in self._outside.down:
             raise _Failed(Cause.UNAVAILABLE, f"{source.uri}: status 429")
@@ -141,8 +152,7 @@ class _Root:
             name=name, digest=self._digest(adapter), rank=adapter.rank, commit=adapter.commit
         )
         file = GGUF_FILE if self._order.engine == "llamacpp" else "adapter_model.safetensors"
-        path = f"{self._place}/{result.folder}/{file}"
-        self._disk.files[path] = File(adapter=adapter, base=self._order.base_name)
+        self._write(f"{result.folder}/{file}", File(adapter=adapter, base=self._order.base_name))
         return result
 
     def _base(self, base: Location) -> Weights:
