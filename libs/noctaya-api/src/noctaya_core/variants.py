@@ -7,7 +7,10 @@ from noctaya_api.messages.variants import AdapterEntry, VariantEntry, VariantTab
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import Variant, VariantState, VariantStatus
 
+from noctaya_core.engine._adapter_flags import adapter_support
 from noctaya_core.engine.adapters import AdapterSupport, AdapterVersion, EngineAdapters
+from noctaya_core.engine.description import Format
+from noctaya_core.engine.settings import CommandLine
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,6 +45,12 @@ class VariantsReport:
 
     table: VariantTable
     statuses: tuple[VariantStatus, ...]
+
+
+def adapter_format(family: Family) -> Format | None:
+    """Name the format of the adapters that a family applies; None if it applies none."""
+    support = adapter_support(family, CommandLine(()), "")
+    return None if support.obstacle else support.format
 
 
 def wanted_adapters(

@@ -49,3 +49,7 @@ class Unreachable(ClusterError):
 
 class Silent(Unreachable):
     """A request to a Pod has timed out."""
+
+
+class IsAdapter(OptionError):
+    """A source that was taken for a model holds a LoRA adapter."""

@@ -1,5 +1,6 @@
 """`noctaya validate`: what is wrong with models files and manifests. Starts no model."""
 
+import os
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -7,11 +8,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_core.engine.probes import startup_budget
 from noctaya_core.engine.storage import cluster_storage
 from noctaya_core.manifests.loading import ManifestError, Manifests, load_manifests, printable
 from noctaya_core.scaling.keep_warm import warm_stay
 from noctaya_core.scaling.schedules import agenda_at, parse_schedules
+from noctaya_core.variants import adapter_format
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.planning import local_command, plan_probes
@@ -35,8 +38,11 @@ from noctaya_cli.manifests.rendering import (
 )
 from noctaya_cli.manifests.shared_gateway import gateway_of
 from noctaya_cli.manifests.standby import standby_errors
+from noctaya_cli.manifests.variants import variant_lines, variant_mistakes
+from noctaya_cli.models.bases import names_gguf, not_a_model
 from noctaya_cli.models.file.key_file import keys_in, read_key_file
 from noctaya_cli.models.file.reading import (
+    Entry,
     ModelsFile,
     command_here,
     is_models_file,
@@ -44,7 +50,8 @@ from noctaya_cli.models.file.reading import (
     settings_here,
 )
 from noctaya_cli.models.file.remote import read_remote_key
-from noctaya_cli.models.file.sources import EntryModels, command_problem, run_path
+from noctaya_cli.models.file.sources import EntryModels, Located, command_problem, run_path
+from noctaya_cli.models.on_disk.adapters import adapter_at
 from noctaya_cli.planner.arguments import check_arguments, masked
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.text.status_text import schedule_lines
@@ -78,8 +85,68 @@ def _validate_commands(file: ModelsFile) -> Report:
         for entry in file.commands
         if (problem := command_problem(file, entry))
     )
-    summary = (f"{entry.service}: {shlex.join(masked(command_here(file, entry)))}" for entry in file.commands)
+    summary = []
+    for entry in file.commands:
+        summary.append(f"{entry.service}: {shlex.join(masked(command_here(file, entry)))}")
+        summary += _validate_variants(file, entry, entry.source).summary
     return Report(problems=tuple(problems), summary=tuple(summary))
+
+
+def _validate_entry(file: ModelsFile, entry: Entry, models: list[Located], foresight: Foresight) -> Report:
+    problems, summary = list[str](), list[str]()
+    spec = entry_spec(
+        ModelSpec(uri="", name=""), settings_here(file, entry), uri=entry.source, name=entry.service
+    )
+    try:
+        check_arguments(spec)
+    except OptionError as error:
+        problems.append(printable(f"{entry.place}: {entry.name}: {error}"))
+    words = f" -- {shlex.join(spec.engine_args)}" if spec.engine_args else ""
+    summary += (f"{each.name}: {each.label}{words}" for each in models)
+    doubts = dict.fromkeys(doubt for each in models for doubt in foresight.doubts(spec, each))
+    summary += (f"warning: {entry.place}: {entry.name}: {doubt}" for doubt in doubts)
+    if spec.min_replicas or spec.max_replicas > 1:
+        summary.append(f"  replicas: {spec.min_replicas or 0} to {spec.max_replicas or 1}")
+    summary += [f"  fallback: {spec.fallback}"] if spec.fallback else []
+    variants = _validate_variants(file, entry, models[0].label)
+    return Report(problems=(*problems, *variants.problems), summary=(*summary, *variants.summary))
+
+
+def _validate_variants(file: ModelsFile, entry: Entry, source: str) -> Report:
+    """Check which of an entry's paths hold adapters, and which APIs take its variants' parameters."""
+    settings, problems = settings_here(file, entry), []
+    if adapter := adapter_at(Path(source)):
+        problems.append(not_a_model(adapter))
+    for variant in settings.variants:
+        if variant.is_local and not os.path.exists(variant.adapter):  # noqa: PTH110 - never raises
+            problems.append(f"{variant.name}: there is no file or folder {variant.adapter}")
+        elif variant.is_local and Path(variant.adapter).is_file() and not adapter_at(Path(variant.adapter)):
+            problems.append(
+                f"{variant.name}: {variant.adapter} is no GGUF adapter; for PEFT's, name the folder"
+            )
+    if (
+        settings.engine
+        and not adapter_format(settings.engine)
+        and any(each.adapter for each in settings.variants)
+    ):
+        problems.append(f"the engine {settings.engine} can't apply the adapters of `variants`")
+    engine = settings.engine or (Family.LLAMACPP if names_gguf(source) else "")
+    lines = variant_lines(
+        {each.name: {**each.defaults, **each.overrides} for each in settings.variants}, engine
+    )
+    return Report(
+        problems=tuple(printable(f"{entry.place}: {entry.name}: {each}") for each in problems),
+        summary=tuple(f"  {each}" for each in lines),
+    )
+
+
+def _describe_variants(service: LLMService, manifests: Manifests) -> Iterator[str]:
+    """Say which APIs lack a variant's parameter. Raises PlanError for a mistake."""
+    for field, reason in variant_mistakes(service):
+        raise PlanError(subject_of(service), field, reason)
+    engine = resolve_runtime(service, manifests.runtimes).spec.family if manifests.runtimes else ""
+    parameters = {each.name: each.defaults | each.overrides for each in service.spec.variants}
+    return (f"{subject_of(service)}: {line}" for line in variant_lines(parameters, engine))
 
 
 def _program_warnings(file: ModelsFile) -> list[str]:
@@ -110,20 +177,9 @@ def _validate_models_file(path: Path) -> Report:
             problems.append(printable(f"{entry.place}: {entry.name}: {error}"))
             names.add(entry.service)
             continue
-        spec = entry_spec(
-            ModelSpec(uri="", name=""), settings_here(file, entry), uri=entry.source, name=entry.service
-        )
-        try:
-            check_arguments(spec)
-        except OptionError as error:
-            problems.append(printable(f"{entry.place}: {entry.name}: {error}"))
-        words = f" -- {shlex.join(spec.engine_args)}" if spec.engine_args else ""
-        summary += (f"{each.name}: {each.label}{words}" for each in models)
-        doubts = dict.fromkeys(doubt for each in models for doubt in foresight.doubts(spec, each))
-        summary += (f"warning: {entry.place}: {entry.name}: {doubt}" for doubt in doubts)
-        if spec.min_replicas or spec.max_replicas > 1:
-            summary.append(f"  replicas: {spec.min_replicas or 0} to {spec.max_replicas or 1}")
-        summary += [f"  fallback: {spec.fallback}"] if spec.fallback else []
+        report = _validate_entry(file, entry, models, foresight)
+        problems += report.problems
+        summary += report.summary
         names.update(name for each in models for name in (each.name, *each.former))
     commands = _validate_commands(file)
     names.update(entry.service for entry in file.commands)
@@ -173,6 +229,7 @@ def _validate_manifests(paths: list[Path], *, recursive: bool) -> Report:
         try:
             summary += describe_service(service, manifests)
             summary += (f"{subject_of(service)}: note: {text}" for text in one_node_notes(service))
+            summary += _describe_variants(service, manifests)
             summary += describe_schedules(service, datetime.now(UTC))
             problems += [error.located(manifests.places) for error in standby_errors(service, manifests)]
         except PlanError as error:
@@ -237,6 +294,8 @@ def describe_service(service: LLMService, manifests: Manifests) -> list[str]:
     warnings = filter(
         None, (engine.models_warning, *likely_mistakes(service, runtime, engine, gateways=gateways))
     )
+    if engine.adapter_support.obstacle and any(each.adapter for each in service.spec.variants):
+        raise PlanError(subject_of(service), "spec.variants", engine.adapter_support.obstacle)
     return [*lines, *(f"{subject_of(service)}: warning: {text}" for text in warnings)]
 
 

@@ -28,7 +28,7 @@ def remove(
     kubeconfig: Kubeconfig = None,
     context: Context = None,
 ) -> None:
-    """Remove models from the models file and its aliases. Their files stay; see `noctaya cache`.
+    """Remove models or variants from the models file. Their files stay; see `noctaya cache`.
 
     With -n, --context or --kubeconfig, remove them from a cluster instead.
     """
@@ -46,13 +46,14 @@ def _from_file(given: Path | None, names: Sequence[str], place: Place) -> None:
     """Nothing is removed unless every name is found."""
     from noctaya_cli.control.choice import local_controls  # noqa: PLC0415
     from noctaya_cli.control.file.following import command_for  # noqa: PLC0415
-    from noctaya_cli.control.file.removing import find_entry, remove_entries  # noqa: PLC0415
+    from noctaya_cli.control.file.removing import find_entry, remove_entries, remove_variants  # noqa: PLC0415
     from noctaya_cli.models.file.editing import Editor  # noqa: PLC0415
     from noctaya_cli.models.file.reading import default_path, read_models_file  # noqa: PLC0415
     from noctaya_cli.models.settings.kinds import suggestion  # noqa: PLC0415
 
     file = read_models_file(given) if given else Editor(default_path()).preview(lambda text: text)
-    found = {name: find_entry(file, name) for name in names}
+    variants = [name for name in file.bases if name in names]
+    found = {name: find_entry(file, name) for name in names if name not in variants}
     missing, cluster = [name for name, entry in found.items() if entry is None], None
     for name in missing:
         absent = f"there is no {name} in {file.path}"
@@ -61,7 +62,7 @@ def _from_file(given: Path | None, names: Sequence[str], place: Place) -> None:
                 fail(f"{absent}; use {command_for(Path(other), f'remove {name}')}")
             fail(f"{absent}; a run has it from its arguments, and `noctaya stop {name}` unloads it")
         if given or (cluster := _cluster_with(name, place)) is None:
-            known = [each.name for each in file.models]
+            known = [*(each.name for each in file.models), *file.bases]
             fail(f"{absent}; {suggestion(name, known)}" if known else absent)
     if cluster is not None:
         where = f"only {cluster.cluster.name} has {', '.join(missing)}, in namespace {cluster.namespace}"
@@ -70,6 +71,8 @@ def _from_file(given: Path | None, names: Sequence[str], place: Place) -> None:
         show([where], err=True)
         confirm("Remove from the cluster?")
         _from_cluster(cluster, missing)
+    if variants:
+        remove_variants(file, variants, say=lambda line: show([line]))
     if entries := [entry for entry in found.values() if entry]:
         remove_entries(file, entries, say=lambda line: show([line]))
 
@@ -84,9 +87,15 @@ def _cluster_with(name: str, place: Place) -> ClusterControl | None:
 def _from_cluster(control: ClusterControl, names: Sequence[str]) -> None:
     from noctaya_cli.deploy.applying import remove_service  # noqa: PLC0415
     from noctaya_cli.deploy.file import remote  # noqa: PLC0415
+    from noctaya_cli.deploy.variants import bases_of, remove_variant  # noqa: PLC0415
 
     # A mistyped name stops the command before it deletes anything.
-    models = {name: control.model(name) for name in [_service(control, each) for each in names]}
+    bases = bases_of(control.cluster, control.namespace, names)
+    services = [_service(control, each) for each in names if each not in bases]
+    models = {name: control.model(name) for name in services}
+    for name, base in bases.items():
+        remove_variant(control.cluster, control.namespace, base, name)
+        show([f"removed the variant {name} from the LLMService {base} in {control.namespace}"])
     for name, model in models.items():
         if "remote" in model.get("spec", {}):
             show(remote.remove(control.cluster, control.namespace, model["status"]["gateway"], name))

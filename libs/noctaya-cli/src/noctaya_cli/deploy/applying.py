@@ -82,12 +82,19 @@ def is_deployed(spec: ModelSpec, live: Object, target: Target) -> bool:
     return False
 
 
+def tokens_of(spec: ModelSpec) -> dict[str, str]:
+    """List the user's tokens that a model and its adapters need, by the names of their Secrets."""
+    own = {token_secret_name(spec.name): spec.token} if spec.token else {}
+    return own | {each.secret: each.token for each in spec.adapters.values() if each.token}
+
+
 def lacks_token(cluster: Cluster, spec: ModelSpec, live: Object, namespace: str) -> bool:
-    """Whether the service names the Secret that `deploy` makes, and that is known to be gone."""
-    if value_at(live, "spec.model.source.secretRef.name", "") != (name := token_secret_name(spec.name)):
-        return False
+    """Whether the service needs a Secret that `deploy` makes, and that is known to be gone."""
+    needed = set(tokens_of(spec))
+    if value_at(live, "spec.model.source.secretRef.name", "") == (name := token_secret_name(spec.name)):
+        needed.add(name)
     try:
-        return find(cluster, f"{core_path('secrets', namespace)}/{name}") is None
+        return any(find(cluster, f"{core_path('secrets', namespace)}/{each}") is None for each in needed)
     except NotAllowed:
         return False
 
@@ -98,7 +105,7 @@ class Writes(NamedTuple):
     new_objects: list[Object]
     patch: Object | None
     changed_fields: list[str]
-    token_secret: Object | None
+    token_secrets: list[Object]
 
 
 def check_plan(
@@ -110,13 +117,13 @@ def check_plan(
     if live is not None and (record := record_of(live)) is not None:
         patch, changed = service_patch(model, live, record)
         require_way_back(model, live, patch)
-    secret, secret_exists = _secret(cluster, spec, namespace)
-    wanted = [*new_objects, *([secret] if secret and not secret_exists else [])]
+    secrets = [_secret(cluster, spec, namespace, name, token) for name, token in tokens_of(spec).items()]
+    wanted = [*new_objects, *(secret for secret, exists in secrets if not exists)]
     wanted += [] if live else [model.manifest]
     wanted = [marked(each, model) for each in wanted]
     for obj in wanted:
         _create(cluster, obj, namespace, dry_run=True)
-    return Writes(wanted, patch, changed, secret)
+    return Writes(wanted, patch, changed, [secret for secret, _ in secrets])
 
 
 def apply_plan(
@@ -134,7 +141,7 @@ def apply_plan(
     unless it fails with Outdated.
     """
     spec, namespace = model.spec, model.spec.namespace or cluster.namespace
-    wanted, patch, changed, secret = check_plan(cluster, model, new_objects, live)
+    wanted, patch, changed, secrets = check_plan(cluster, model, new_objects, live)
     before_writing()
     if live and patch:
         live = _with_policy_first(cluster, model, live, patch, namespace)
@@ -158,7 +165,7 @@ def apply_plan(
         report(f"updated LLMService {spec.name}: {', '.join(changed) or 'its settings stay as they are'}")
         for line in _unmet_notes(model, service, changed):
             report(line)
-    if secret:
+    for secret in secrets:
         owner = {"apiVersion": names.API_VERSION, "kind": "LLMService", "name": spec.name}
         owners = [owner | {"uid": service["metadata"]["uid"]}]
         try:
@@ -224,12 +231,9 @@ def _with_policy_first(
     return written
 
 
-def _secret(cluster: Cluster, spec: ModelSpec, namespace: str) -> tuple[Object | None, bool]:
-    """The Secret for the user's token, if the model needs one, and whether an earlier run made it."""
-    if not spec.token:
-        return None, False
-    name = token_secret_name(spec.name)
-    data = {names.MODEL_TOKEN_KEY: base64.b64encode(spec.token.encode()).decode()}
+def _secret(cluster: Cluster, spec: ModelSpec, namespace: str, name: str, token: str) -> tuple[Object, bool]:
+    """The Secret for one of the user's tokens, and whether an earlier run made it."""
+    data = {names.MODEL_TOKEN_KEY: base64.b64encode(token.encode()).decode()}
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data}
     try:
         stored = find(cluster, _path(secret, namespace))

@@ -14,7 +14,7 @@ from noctaya_core.manifests.loading import printable
 
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, gateways_path, service_path
 from noctaya_cli.cluster.explain import cpu_line
-from noctaya_cli.deploy.applying import apply_plan, is_deployed, lacks_token
+from noctaya_cli.deploy.applying import apply_plan, is_deployed, lacks_token, tokens_of
 from noctaya_cli.deploy.commits import commit_notes
 from noctaya_cli.deploy.describing import add_description
 from noctaya_cli.deploy.following import WaitTimeout, follow, follow_all, preload, usage
@@ -35,7 +35,7 @@ from noctaya_cli.deploy.ownership import essentials, has_new_source, is_ours, re
 from noctaya_cli.deploy.target import may_create_runtimes, read_target, readable_items, with_rules
 from noctaya_cli.errors import ClusterError, OptionError, Outdated
 from noctaya_cli.planner.engines import require_runtimes
-from noctaya_cli.planner.manifests import hub_aliases, token_secret_name, with_labels, yaml_text
+from noctaya_cli.planner.manifests import hub_aliases, with_labels, yaml_text
 from noctaya_cli.planner.notes import recovery_notes
 from noctaya_cli.planner.planning import Plan, PlannedModel, plan
 from noctaya_cli.planner.rented import stored_warnings
@@ -201,9 +201,9 @@ def explanation(model: PlannedModel) -> Iterator[str]:
 
 def token_notes(spec: ModelSpec) -> Iterator[str]:
     """Tell the user of a dry run how to make the Secret with the hub's token, if the model needs one."""
-    if spec.token:
+    for secret in tokens_of(spec):
         where = f" -n {spec.namespace}" if spec.namespace else ""
-        command = f"kubectl create secret generic {token_secret_name(spec.name)}{where}"
+        command = f"kubectl create secret generic {secret}{where}"
         command += " --from-literal=token=TOKEN"
         yield f"note: the model needs your token, which is not printed; store it with `{command}`"
 

@@ -5,16 +5,18 @@ from collections.abc import Iterable, Iterator
 from noctaya_cli.planner.target import value_at
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.objects import Object, field
+from noctaya_cli.views.variants import variants_of
 
 
 def isolation_notes(services: Iterable[Object], *, gateway_has_keys: bool, from_file: bool) -> Iterator[str]:
     """Name the engines that are open although their services ask for keys, and those that are isolated."""
-    exposed, isolated = list[str](), list[str]()
+    exposed, isolated, has_adapters = list[str](), list[str](), False
     for service in services:
         name, endpoint = service["metadata"]["name"], field(service, "spec", "endpoint")
         has_keys = endpoint.get("authentication") or (gateway_has_keys and not endpoint.get("public"))
         if endpoint.get("isolateEngine"):
             isolated.append(name)
+            has_adapters |= any(each.adapter for each in variants_of(service))
         elif has_keys and not value_at(service, "spec.scaling.standby", ""):  # standby brings the policy
             exposed.append(name)
     if exposed:
@@ -25,5 +27,10 @@ def isolation_notes(services: Iterable[Object], *, gateway_has_keys: bool, from_
         )
     if isolated:
         yield f"note: a NetworkPolicy admits only the gateway to the engine of {listed(isolated)}"
+    if has_adapters:
+        yield (
+            "note: Prometheus can still read the metrics of an engine with adapters, from a namespace with "
+            "the label serving.noctaya.io/monitoring-access=true"
+        )
     if exposed or isolated:
         yield "note: a NetworkPolicy works only if the cluster's network plugin enforces it"

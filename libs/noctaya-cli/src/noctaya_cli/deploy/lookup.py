@@ -65,7 +65,7 @@ def look_up(
             spec = replace(spec, notes=_check_namespace(spec, cluster, namespace))
         if spec.local_copy:
             return with_local_listing(spec)
-        return _listed(spec, secret, earlier, adds_files=adds_files)
+        return with_listing(spec, secret, earlier, adds_files=adds_files)
     except OptionError as error:
         return replace(spec, problem=str(error))
 
@@ -79,7 +79,7 @@ def newest_revision(spec: ModelSpec, cluster: Reader, live: Object) -> str:
             found = find(cluster, f"{secrets}/{spec.secret or token_secret_name(spec.name)}")
         secret, earlier = (found, None) if spec.secret else (None, found)
         with suppress(OptionError):
-            spec = _listed(spec, secret, earlier, adds_files=False, retries=False)
+            spec = with_listing(spec, secret, earlier, adds_files=False, retries=False)
     return spec.contents.listing.revision if spec.contents and spec.contents.listing else ""
 
 
@@ -111,7 +111,7 @@ def _check_namespace(spec: ModelSpec, cluster: Reader, namespace: str) -> tuple[
     return ()
 
 
-def _listed(
+def with_listing(
     spec: ModelSpec, secret: Object | None, earlier: Object | None, *, adds_files: bool, retries: bool = True
 ) -> ModelSpec:
     """List the model. Raises OptionError.

@@ -59,7 +59,7 @@ class Record:
     request: str
     """The digest of the command line."""
     fields: Object
-    """The labels and the spec as `deploy` last wrote them."""
+    """The labels and the spec as `deploy` last wrote them, with a digest in place of the variants."""
     embeds: bool = False
     """Whether the model gives embeddings, so that a second run needs no hub for its example."""
     options: dict[str, Any] | None = None
@@ -75,10 +75,26 @@ class Record:
     pool_scales: bool | None = None
     """Whether the service was planned for nodes that an autoscaler adds; None before version 0.9."""
 
+    def has_variants(self, variants: list[Object] | None) -> bool:
+        """Tell whether these are the variants that `deploy` last wrote."""
+        return value_at(self.fields, "spec.variants", "") == _variants_digest(variants)
+
     def annotations(self) -> dict[str, str]:
         """The record as it is stored: without secrets among the engine's arguments."""
         stored = replace(self, fields=_with_engine_args(self.fields, masked(engine_args_of(self.fields))))
         return {ANNOTATION: json.dumps(asdict(stored), separators=(",", ":"))}
+
+
+def with_variants_digest(service: Object) -> Object:
+    """Put a digest in place of a service's variants, since hundreds of them may not fit an annotation."""
+    fields = dict(service["spec"])
+    if digest := _variants_digest(fields.pop("variants", None)):
+        fields["variants"] = digest
+    return service | {"spec": fields}
+
+
+def _variants_digest(variants: list[Object] | None) -> str:
+    return short_digest(variants, 16) if variants else ""
 
 
 def options_of(spec: ModelSpec) -> dict[str, Any]:
@@ -187,7 +203,9 @@ def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Ob
     it is of the model or its runtime.
     """
     spec, wanted = model.spec, model.manifest
-    before, after, now = (dict(_leaves(each)) for each in (record.fields, _fields(wanted), live))
+    before, after, now = (
+        dict(_leaves(each)) for each in (record.fields, _fields(wanted), with_variants_digest(live))
+    )
     # A claim can't shrink or move without losing the weights.
     cache = {path: value for path, value in before.items() if path[:2] == ("spec", "cache")}
     if cache_strategy(wanted) != cache_strategy(live):  # the operator makes this move
@@ -219,7 +237,8 @@ def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Ob
         if value != now.get(path) and path not in changed:
             changed.append(path)
     after = {path: value for path, value in after.items() if value is not None}
-    patch = _nested({path: after.get(path) for path in changed})
+    values = after | {("spec", "variants"): wanted["spec"].get("variants")}
+    patch = _nested({path: values.get(path) for path in changed})
     source = patch.get("spec", {}).get("model", {}).get("source", {})
     if source.get("secretRef") == {"name": None}:
         source["secretRef"] = None
@@ -290,7 +309,8 @@ def _with_engine_args(fields: Object, words: list[str]) -> Object:
 
 
 def _fields(service: Object) -> Object:
-    return {"metadata": {"labels": service["metadata"].get("labels", {})}, "spec": service["spec"]}
+    metadata = {"labels": service["metadata"].get("labels", {})}
+    return with_variants_digest({"metadata": metadata, "spec": service["spec"]})
 
 
 def _leaves(value: Mapping[str, Any], path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any]]:

@@ -16,7 +16,8 @@ from noctaya_core.engine.settings import CommandLine
 from noctaya_core.manifests.loading import ManifestError, Manifests, load_manifests
 
 from noctaya_cli.devices.host import host_memory
-from noctaya_cli.errors import PER_MODEL, OptionError
+from noctaya_cli.errors import PER_MODEL, IsAdapter, OptionError
+from noctaya_cli.local.given.adapters import on_their_bases
 from noctaya_cli.local.given.arguments import locate_arguments
 from noctaya_cli.local.given.lineup import Lineup, warnings_here, with_named_files
 from noctaya_cli.local.given.target import MachineReader, capacity_of
@@ -32,7 +33,7 @@ from noctaya_cli.machine.hardware import Hardware, detect_hardware
 from noctaya_cli.machine.own_builds import builds_in
 from noctaya_cli.models.engines import GGUF_FAMILIES
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, is_models_file, read_models_file
-from noctaya_cli.models.file.sources import Located, former_names
+from noctaya_cli.models.file.sources import Located, former_names, resolve_source
 from noctaya_cli.models.naming import unique_name
 from noctaya_cli.models.settings.declared import SETTINGS, GivenSettings
 from noctaya_cli.planner.families import may_load
@@ -118,6 +119,8 @@ def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -
     ).planned(replace(file, aliases={}, remotes=(), commands=()), written, wait=None, entries=[entry])
     reasons = list(lineup.plan.failures.values() or lineup.left_out.values())
     if not lineup.plan.models:
+        if any(spec.as_adapter for spec in lineup.specs):
+            raise IsAdapter(reasons[0])
         kept_weights = "the newest version can't be used, so the earlier weights stay"
         stay = [kept_weights] if lineup.lookups.has_updates else []
         raise OptionError("\n".join((*reasons, *stay)))
@@ -179,9 +182,10 @@ def _with_models(
     written, entries = _readable(options.files), file.entries if file else ()
     taken = {*options.aliases, *(each.name for each in written.services)}
     taken.update(each.service for each in (file.models if file else ()))
-    taken.update(file.aliases if file else ())
+    taken.update((*file.aliases, *file.bases) if file else ())
     named = _named(models, taken)
     specs, optional, left_out = _look_up(named, defaults)
+    specs = on_their_bases(specs, partial(_look_up_base, {*taken, *named}, defaults))
     standby = bool(options.standby) or _has_standby(written) or any(each.settings.standby for each in entries)
     may_be_gguf = file is not None or any(may_load(each, spec) for spec in specs for each in GGUF_FAMILIES)
     detect = partial(
@@ -240,6 +244,16 @@ def _look_up(
         else:
             raise OptionError(f"{model.label}: {result.message}") from result
     return specs, optional, left_out
+
+
+def _look_up_base(taken: set[str], defaults: ModelSpec, source: str) -> ModelSpec:
+    """Make the spec of the model that an adapter names, and add its name to `taken`. Raises OptionError."""
+    named = _named(resolve_source(source), taken)
+    taken.update(named)
+    specs, _, left_out = _look_up(named, defaults)
+    if len(specs) != 1:
+        raise OptionError("\n".join(left_out.values()) or f"the adapter's base {source} has several models")
+    return specs[0]
 
 
 def _on_machine(options: RunOptions, lineup: Lineup) -> RunOptions:

@@ -12,9 +12,11 @@ from noctaya_core.engine.description import Build, Format, Model
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.settings import CommandLine
 from noctaya_core.standby.plan import memory_flag
+from noctaya_core.variants import adapter_format
 
 from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.fit.adapters import with_variant_adapters
+from noctaya_cli.models.bases import not_a_model
 from noctaya_cli.models.describe import describe
 from noctaya_cli.models.describe.checkpoint import checkpoint_format
 from noctaya_cli.models.engines import GGUF_FAMILIES, PROGRAMS, install_command
@@ -30,6 +32,8 @@ from noctaya_cli.weights.ollama_engines import as_loaded
 def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
     """Describe the model as each family that may serve it would load it. Raises OptionError."""
     contents = spec.files
+    if adapter := spec.as_adapter:
+        raise OptionError(f"{contents.label}: {not_a_model(adapter)}")
     models = _models_in(contents, spec.engine, target)
     if spec.task is not None:
         models = [replace(model, task=spec.task, task_is_certain=True) for model in models]
@@ -60,7 +64,7 @@ def choose_families(spec: ModelSpec, target: Target) -> dict[Family, Model]:
     usable = _installed(spec, found, target) if target.is_machine else _with_standby(spec, found, target)
     # Arguments are written for one engine, so they rule out falling back to another.
     has_one = spec.engine_args and not spec.runtime
-    chosen = usable[:1] if has_one else usable
+    chosen = usable[:1] if has_one else _for_adapters(spec, usable)
     return {family: _with_companions(found[family], family, spec) for family in chosen}
 
 
@@ -106,6 +110,15 @@ def _model_for(
     option = f"engine {family}" if spec.from_file else f"--engine {family}"
     others = f"; {either(able, target)} can" if able else ""
     raise OptionError(f"{option}: {target.name_of(family)} can't load {spec.uri}{others}")
+
+
+def _for_adapters(spec: ModelSpec, families: list[Family]) -> list[Family]:
+    """Keep the families that can apply a model's adapters. If none can, the adapters fail alone."""
+    if not spec.has_adapters:
+        return families
+    formats = {family: adapter_format(family) for family in families}
+    matching = [family for family in families if formats[family] is spec.adapter_format]
+    return matching or [family for family in families if formats[family]] or families
 
 
 def _with_standby(spec: ModelSpec, found: dict[Family, Model], target: Target) -> list[Family]:

@@ -38,7 +38,7 @@ from noctaya_cli.planner.sizing import as_stored
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.standby import resident_memory
 from noctaya_cli.planner.target import START_SECONDS, Object, StoredModel, Target, engine_args_of, value_at
-from noctaya_cli.planner.variants import variant_fields
+from noctaya_cli.planner.variants import adapter_room, is_isolated, variant_fields
 from noctaya_cli.text.amounts import MAX_CONCURRENCY
 from noctaya_cli.text.notes import SHORTAGE_ANNOTATION, shortage_annotation
 from noctaya_cli.text.sizes import GIB, MIB
@@ -141,7 +141,7 @@ def service_manifest(
     line = CommandLine([*launch.args, *arguments])
     is_guarded = target.knows_spare_slots and placement.engine.traits.stated_room(line)
     concurrency = spec.concurrency or (0 if is_guarded else launch.concurrency)
-    isolation = _given(isolateEngine=spec.isolate_engine and not target.is_machine)
+    isolation = _given(isolateEngine=is_isolated(spec, stored) and not target.is_machine)
     fields = _given(
         model=_given(source=_source(spec), task=str(task or "")),
         runtime=_given(name=runtime, argsOverride=[*launch.args, *arguments]),
@@ -403,7 +403,7 @@ def _cluster_cache(
     if source and source.scheme is Scheme.PVC:
         return {"strategy": CacheStrategy.NONE.value}
     return _given(
-        size=_cache_size(placement),
+        size=_cache_size(placement, adapter_room(spec)),
         **_cache_place(spec, target, stored),
         prewarm=source is not None,
         replaceStranded=target.can_replace_caches,
@@ -578,11 +578,11 @@ def held_on_host(placement: Placement) -> int:
     return estimate.host.total + _OFFLOAD_SLACK if estimate.offloaded > layout.model.input_weights else 0
 
 
-def _cache_size(placement: Placement) -> str:
-    """The weights, a tenth for the file system, and room for compiled code."""
+def _cache_size(placement: Placement, adapters: int) -> str:
+    """The weights, a tenth for the file system, and room for compiled code and `adapters`."""
     traits, size = placement.traits, placement.spec.files.download_size(placement.line.words)
     extra = 4 * GIB if traits.sizing.tensor_parallel.flags else GIB // 2
-    return f"{math.ceil((size * traits.cache_copies * 1.1 + extra) / GIB)}Gi"
+    return f"{math.ceil((size * traits.cache_copies * 1.1 + extra + adapters) / GIB)}Gi"
 
 
 def _escaped(spec: ModelSpec, text: str) -> str:

@@ -2,11 +2,17 @@
 
 import hashlib
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.description import Format
+from noctaya_service.weights.adapter_files import Adapter, recognise
+
 from noctaya_cli.errors import OptionError
+from noctaya_cli.models.bases import names_gguf
 from noctaya_cli.models.file.fields import DEFAULT_SLEEP_AFTER, replicas_problem
 from noctaya_cli.models.settings.declared import (
     IGNORED_BY_RUN,
@@ -16,12 +22,28 @@ from noctaya_cli.models.settings.declared import (
     setting_of,
 )
 from noctaya_cli.models.settings.selector import labels_of, merged_labels
+from noctaya_cli.models.settings.variant import VariantSetting
 from noctaya_cli.text.amounts import duration_text
 from noctaya_cli.text.notes import Note
 from noctaya_cli.weights.companions import Companions
 from noctaya_cli.weights.contents import Contents
 
 NO_RUNTIME_CLASS: Final = "none"
+
+
+@dataclass(frozen=True, kw_only=True)
+class AdapterAccess:
+    """How a cluster gets an adapter, and what its source said of it."""
+
+    endpoint: str = ""
+    secret: str = ""
+    token: str = field(default="", repr=False)
+    """The user's token, which `deploy` is to store in that Secret."""
+    revision: str = ""
+    size: int = 0
+    """Bytes; 0 if unknown."""
+    problem: str = ""
+    """Why it could not be looked up."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -63,6 +85,8 @@ class ModelSpec(Settings):
     """The options in the engine's `--config` file, if there is one that could be read."""
     companions: Companions | None = None
     """The files on this machine that its arguments name."""
+    adapters: Mapping[str, AdapterAccess] = field(default_factory=dict)
+    """For a cluster: its variants' adapters, by their URIs."""
     notes: tuple[Note, ...] = ()
     """On what could not be looked up."""
 
@@ -77,6 +101,21 @@ class ModelSpec(Settings):
     def has_adapters(self) -> bool:
         """Whether one of its variants has an adapter."""
         return any(each.adapter for each in self.variants)
+
+    @property
+    def adapter_format(self) -> Format | None:
+        """The format of its first adapter, by name, so that no added or broken one changes the engine."""
+        for each in self.variants:
+            if each.adapter:
+                return Format.GGUF if names_gguf(each.adapter) else Format.TRANSFORMERS
+        return None
+
+    @property
+    def as_adapter(self) -> Adapter | None:
+        """What its source holds, if that is an adapter. TGI takes one as its model, and fetches the base."""
+        if self.contents is None or self.engine is Family.TGI:
+            return None
+        return recognise(self.contents.listing)
 
     @property
     def adapter_claims(self) -> dict[str, Path]:
@@ -116,7 +155,9 @@ def entry_spec(options: ModelSpec, settings: GivenSettings, *, uri: str, name: s
 def engine_settings(spec: ModelSpec) -> ModelSpec:
     """Leave out the settings that change neither a model's fit nor its engine's command line."""
     others = (name for name, each in SETTINGS.items() if not each.restarts)
-    return replace(spec.without(others), is_fallback=False)
+    # Of the variants, the plan for the engine depends only on the adapters' format.
+    variants = (VariantSetting("", str(spec.adapter_format)),) if spec.has_adapters else ()
+    return replace(spec.without(others), is_fallback=False, variants=variants, adapters={})
 
 
 def adapter_claim(path: str) -> str:

@@ -215,6 +215,8 @@ class Target:
     """Whether the CRDs have spec.commonMetadata."""
     has_update_policy: bool = True
     """Whether the CRDs have spec.updatePolicy."""
+    has_variants: bool = True
+    """Whether the CRDs have spec.variants."""
     has_concurrency: bool = True
     """Whether the CRDs have scaling.concurrency and endpoint.overflowAfter."""
     knows_spare_slots: bool = True

@@ -7,10 +7,12 @@ from functools import cache
 from pathlib import Path
 
 from noctaya_api.model_source import ModelSource
+from noctaya_service.weights.adapter_files import recognise
 
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ModelUnavailable, OptionError
+from noctaya_cli.models.bases import not_a_model
 from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file
 from noctaya_cli.models.file.sources import EntryModels, Located, command_problem, resolve_source
 from noctaya_cli.views.model_list import ModelRow, rows_of
@@ -114,7 +116,9 @@ def _on_disk(row: ModelRow, located: Located, neighbours: Neighbours) -> ModelRo
         size = downloaded_size(located.model)
         return replace(row, unserved=State.NOT_DOWNLOADED) if size is None else replace(row, size=size)
     try:
-        files = read_contents(located.model, neighbours).listing.files
-        return replace(row, size=sum(each.size for each in files))
+        listing = read_contents(located.model, neighbours).listing
+        if adapter := recognise(listing):
+            return replace(row, unserved=State.LEFT_OUT, problem=not_a_model(adapter))
+        return replace(row, size=sum(each.size for each in listing.files))
     except (OSError, ModelUnavailable, OptionError) as error:
         return replace(row, unserved=State.LEFT_OUT, problem=str(error))

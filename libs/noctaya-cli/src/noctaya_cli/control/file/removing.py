@@ -11,11 +11,13 @@ from rich.filesize import decimal
 from noctaya_cli.control.file.following import wait_for_runs
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.prompt_cache import folders
-from noctaya_cli.models.file.editing import edit_file, without_model
+from noctaya_cli.local.runs import Run
+from noctaya_cli.models.file.editing import edit_file, without_model, without_variant
 from noctaya_cli.models.file.reading import Entry, ModelsFile
 from noctaya_cli.models.file.remote import RemoteEntry
 from noctaya_cli.models.file.sources import EntryModels, Located
 from noctaya_cli.models.naming import name_meant
+from noctaya_cli.text.words import listed
 from noctaya_cli.weights.weights_cache import cache_directory, list_entries
 
 
@@ -59,16 +61,8 @@ def remove_entries(
     after, names = edit_file(file.path, change), dict.fromkeys(each.name for each in entries)
     for name in names:
         say(f"{name} was removed from {file.path}")
-    for other in (*file.entries, *file.commands):
-        if other.settings.fallback in services and other.name not in names:
-            say(f"{other.name} has no fallback any more, so its requests wait for it to start")
-    for each in entries:
-        if isinstance(each, RemoteEntry) and each.key_file and os.path.lexists(each.key_file):
-            say(f"the key file {each.key_file} stays where it is")
-    meanings = _meanings(after)
-    for alias, targets in _meanings(file).items():
-        if (left := meanings.get(alias)) != targets:
-            say(f"the alias {alias} " + (f"now means {', '.join(left)}" if left else "was removed too"))
+    for line in _consequences(file, after, entries, services):
+        say(line)
     for line in _remains(models, used=_models(EntryModels(after), after.entries)):
         say(line)
     # A model that shared its label with a removed model moves to that label's service.
@@ -82,6 +76,51 @@ def remove_entries(
             raise OptionError(f"the run still serves {serving}: {run.state.edit_refusal}")
         else:
             say(f"the run stops serving {serving} once the current answers are finished")
+
+
+def _consequences(
+    file: ModelsFile, after: ModelsFile, entries: Sequence[Entry | RemoteEntry], services: Collection[str]
+) -> Iterator[str]:
+    """Say what a removal means for variants, fallbacks, key files and aliases."""
+    names = {each.name for each in entries}
+    if variants := [name for name, base in file.bases.items() if base.name in names]:
+        yield f"these variants were removed too: {listed(variants)}"
+    for other in (*file.entries, *file.commands):
+        if other.settings.fallback in services and other.name not in names:
+            yield f"{other.name} has no fallback any more, so its requests wait for it to start"
+    for each in entries:
+        if isinstance(each, RemoteEntry) and each.key_file and os.path.lexists(each.key_file):
+            yield f"the key file {each.key_file} stays where it is"
+    meanings = _meanings(after)
+    for alias, targets in _meanings(file).items():
+        if (left := meanings.get(alias)) != targets:
+            yield f"the alias {alias} " + (f"now means {', '.join(left)}" if left else "was removed too")
+
+
+def remove_variants(file: ModelsFile, names: Sequence[str], *, say: Callable[[str], None]) -> None:
+    """Remove variants in one edit, and wait for the file's runs. Raises OptionError."""
+
+    def change(text: str) -> str:
+        for name in names:
+            text = without_variant(text, file.bases[name].name, name)
+        return text
+
+    def served(run: Run) -> list[str]:
+        return [
+            variant.name
+            for each in run.state.services
+            for variant in each.view.variants
+            if variant.name in names
+        ]
+
+    edit_file(file.path, change)
+    for name in names:
+        say(f"the variant {name} was removed from {file.path}")
+    for run in wait_for_runs(file.path, lambda run: not served(run)):
+        if still := served(run):
+            cause = run.state.edit_refusal or "it has not applied the edit yet"
+            raise OptionError(f"the run still serves {listed(still)}: {cause}")
+        say(f"the run no longer serves {listed(names)}")
 
 
 def _delete_prompt_caches(file: ModelsFile, services: Collection[str], *, say: Callable[[str], None]) -> None:

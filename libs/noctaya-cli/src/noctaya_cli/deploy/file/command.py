@@ -25,6 +25,7 @@ from noctaya_cli.deploy.following import WaitTimeout, open_warning
 from noctaya_cli.deploy.isolation import isolation_notes
 from noctaya_cli.deploy.labels import old_operator_warnings
 from noctaya_cli.deploy.target import read_target
+from noctaya_cli.deploy.variants import await_variants
 from noctaya_cli.errors import NotAllowed, NotThere, OptionError
 from noctaya_cli.planner.manifests import yaml_text
 from noctaya_cli.planner.target import Target, value_at
@@ -86,8 +87,17 @@ def deploy(
     Raises OptionError or WaitTimeout at the end, if a model was left out or is not ready.
     """
     namespace, say = asked.options.namespace or cluster.namespace, partial(command.tell, cluster)
+    begun = time.monotonic()
     plan, unmoved, errors = _apply_in_steps(asked, cluster, approve, timeout=timeout, keep=keep, prune=prune)
     say(*_waiting_notes(plan, unmoved))
+    unserved = {*plan.failed, *errors}
+    if timeout is not None:
+        bases = [
+            each.name
+            for each in asked.models
+            if each.variants and each.name not in {*unserved, *plan.waiting}
+        ]
+        errors |= await_variants(cluster, namespace, bases, begun + timeout, say)
     failed = plan.failed | {name: str(error) for name, error in errors.items()}
     services = _services(cluster, namespace)
     if prune:
@@ -99,7 +109,9 @@ def deploy(
     live = gateway.read_gateway(cluster, namespace, asked)
     say(*remote.dropped_contexts(asked, live))
     _prune_remote_models(asked, cluster, live, services, unmoved, prune=prune)
-    working = [each for each in asked.file.entries if each.service in services and each.service not in failed]
+    working = [
+        each for each in asked.file.entries if each.service in services and each.service not in unserved
+    ]
     for spec in asked.models:
         if spec.common_labels and timeout is not None and spec.name not in {*failed, *plan.waiting}:
             say(*old_operator_warnings(cluster, namespace, spec.name))

@@ -2,16 +2,18 @@
 
 import os
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Final
 
 from noctaya_api.model_source import ModelSourceError, parse_model_source
+from noctaya_core.source_server import server_of
 
 from noctaya_cli.cluster.access import Cluster
 from noctaya_cli.cluster.objects import condition
+from noctaya_cli.deploy.adapters import adapter_notes, with_adapter_room, with_adapters
 from noctaya_cli.deploy.applying import check_plan, is_deployed, lacks_token
 from noctaya_cli.deploy.last_run import LastRun, dropped, keeping, last_run
 from noctaya_cli.deploy.local_copy import copy_problem
@@ -20,6 +22,7 @@ from noctaya_cli.deploy.new_weights import with_new_weights
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, has_new_source, record_of
 from noctaya_cli.deploy.target import may_create_runtimes, with_rules
 from noctaya_cli.deploy.updates import served_source, serves_former
+from noctaya_cli.deploy.variants import TOO_OLD
 from noctaya_cli.errors import OptionError
 from noctaya_cli.manifests.templates import literal
 from noctaya_cli.models.file.key_file import read_key_file
@@ -32,8 +35,10 @@ from noctaya_cli.planner.manifests import check_labels, idle_times, shared_stora
 from noctaya_cli.planner.notes import not_resized
 from noctaya_cli.planner.planning import Plan, PlannedModel, plan
 from noctaya_cli.planner.rented import stored_warnings
-from noctaya_cli.planner.spec import ModelSpec, entry_spec
+from noctaya_cli.planner.spec import AdapterAccess, ModelSpec, entry_spec
 from noctaya_cli.planner.target import StoredModel, Target, value_at
+from noctaya_cli.planner.variants import variant_fields
+from noctaya_cli.text.words import listed
 from noctaya_cli.views.objects import Object
 
 DEFAULT_GATEWAY: Final = "models"
@@ -102,7 +107,7 @@ def file_request(file: ModelsFile, options: ModelSpec, endpoint_of: Callable[[st
     return FileRequest(
         file=file,
         options=options,
-        models=tuple(_spec(entry, shared, endpoint_of(entry.source)) for entry in file.entries),
+        models=tuple(_spec(entry, shared, endpoint_of) for entry in file.entries),
         keys=read_key_file(file.keys) if file.keys else None,
         remote_keys=remote_keys,
     )
@@ -134,17 +139,31 @@ def _problem(entry: Entry, gateway: str, folder: Path) -> str:
             "`program` is for one machine; on a cluster, name the build's image in an InferenceRuntime, "
             "and choose that with --runtime"
         )
+    if local := [each.name for each in entry.settings.variants if each.is_local]:
+        return (
+            f"a cluster can't read the adapter of {listed(local)} from this machine; upload it, and give "
+            "its URI, such as hf://ORG/NAME, s3://BUCKET/PATH or pvc://CLAIM/PATH"
+        )
     return source_problem(entry.source, folder, entry.settings.local_copy)
 
 
-def _spec(entry: Entry, options: ModelSpec, endpoint: str) -> ModelSpec:
+def _adapters(entry: Entry, endpoint_of: Callable[[str], str]) -> dict[str, AdapterAccess]:
+    """Give each adapter its endpoint. `endpoint_of` may warn, so it is asked once for each server."""
+    servers = {each.adapter: server_of(each.adapter, "") for each in entry.settings.variants if each.adapter}
+    examples = {server: uri for uri, server in servers.items()}
+    endpoints = {server: endpoint_of(uri) for server, uri in examples.items()}
+    return {uri: AdapterAccess(endpoint=endpoints[server]) for uri, server in servers.items()}
+
+
+def _spec(entry: Entry, options: ModelSpec, endpoint_of: Callable[[str], str]) -> ModelSpec:
     settings = entry.settings
     spec = entry_spec(options, settings, uri=entry.source, name=entry.service)
     # The stored digests are of the words as the manifests have them.
     env = {name: literal(value) for name, value in spec.env.items()}
     return replace(
         spec.taking(settings, settings.given & CLUSTER_SETTINGS),
-        endpoint=endpoint,
+        endpoint=endpoint_of(entry.source),
+        adapters=_adapters(entry, endpoint_of),
         engine_args=tuple(map(literal, spec.engine_args)),
         env=env,
         prompt_cache_disk=0,
@@ -191,12 +210,7 @@ def plan_file(
     `services` are those of the namespace. Raises OptionError and ClusterError for what concerns all models.
     """
     _check_options(asked.options, target, dry_run=dry_run)
-    check_labels(asked.labels, target)
-    if (asked.remotes or any(each.fallback for each in asked.models)) and not target.has_remote_models:
-        raise OptionError(
-            "this cluster's Noctaya is too old for remote models and fallbacks; upgrade the operator's chart "
-            "and its CRDs, or take them out of the file"
-        )
+    _check_release(asked, target)
     target = with_rules(target, cluster, namespace) if cluster else target
     server = None if dry_run else cluster
     if server and any(each.method for pool in target.pools for each in pool.accelerators.values()):
@@ -207,6 +221,8 @@ def plan_file(
         name, live = written.name, services.get(written.name)
         lasts[name] = last = _last_options(name, live, target) if live else None
         spec = keeping(last, written) if last and keep else written
+        spec = with_adapters(spec, cluster, namespace, live)
+        result.sharing.extend((*adapter_notes(spec, live), *_taken_names(spec, services, asked.gateway)))
         try:
             if live:
                 is_current = bool(server and _is_current(spec, live, target, server, namespace))
@@ -254,11 +270,31 @@ def plan_file(
     return result
 
 
+def _check_release(asked: FileRequest, target: Target) -> None:
+    """Raise OptionError if the cluster's CRDs would drop a part of the file."""
+    check_labels(asked.labels, target)
+    if (asked.remotes or any(each.fallback for each in asked.models)) and not target.has_remote_models:
+        raise OptionError(
+            "this cluster's Noctaya is too old for remote models and fallbacks; upgrade the operator's chart "
+            "and its CRDs, or take them out of the file"
+        )
+    if asked.file.bases and not target.has_variants:
+        raise OptionError(TOO_OLD)
+
+
+def _taken_names(spec: ModelSpec, services: Mapping[str, Object], gateway: str) -> Iterator[str]:
+    for name in (each.name for each in spec.variants if each.name in services):
+        if value_at(services[name], "status.gateway", "") == gateway:
+            yield f"warning: the LLMService {name} has the name of a variant of {spec.name}; remove one"
+
+
 def _is_current(spec: ModelSpec, live: Object, target: Target, cluster: Cluster, namespace: str) -> bool:
     if not is_deployed(spec, live, target):
         return False
     # The digest can't tell the default idle time from a stated one, which differ on rented nodes.
     if (record := record_of(live)) and record.stated is not None and {*record.stated} != {*spec.stated}:
+        return False
+    if record and not record.has_variants(variant_fields(spec)):  # as after retraining
         return False
     # The digest lacks `preload`, for which a service must be kept warm.
     if spec.preload and PRELOADED not in annotations_of(live) and record:
@@ -284,6 +320,8 @@ def _add_change(
     try:
         if cluster and live and replaces:
             model = with_new_weights(model, live, target, cluster, prune=prune)
+        elif live:
+            model = with_adapter_room(model, live, target)
         if cluster and not dry_run:
             check_plan(cluster, model, [model.new_runtime] if model.new_runtime else [], live)
     except OptionError as error:

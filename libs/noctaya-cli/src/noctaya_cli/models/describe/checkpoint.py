@@ -46,7 +46,8 @@ _SCALED_ALREADY: Final = frozenset(
 
 def checkpoint_format(paths: Collection[str]) -> Format | None:
     """The format of the checkpoint among some files; None if there is none."""
-    if _first_copy(paths, _TORCH_COPIES):
+    # Some trainers save the base's config.json beside an adapter.
+    if _first_copy([path for path in paths if not path.startswith("adapter_model.")], _TORCH_COPIES):
         if "config.json" in paths:
             return Format.TRANSFORMERS
         return Format.MISTRAL if "params.json" in paths else None

@@ -68,6 +68,26 @@ def without_model(text: str, name: str, services: Collection[str] = ()) -> str:
     return with_value(text, ("models", name), None) if is_there else text
 
 
+def with_variant(text: str, model: str, name: str, adapter: str) -> str:
+    """The text in which a model's variant has this adapter. The variant's parameters stay."""
+    old = value_of(text)["models"][model]
+    if not isinstance(old, dict):
+        return with_model(text, model, {"variants": {name: {"adapter": adapter}}})
+    place = ("models", model, "variants", name)
+    is_short = isinstance((old.get("variants") or {}).get(name), str)
+    return with_value(text, place if is_short else (*place, "adapter"), adapter)
+
+
+def without_variant(text: str, model: str, name: str) -> str:
+    """The text without one of a model's variants."""
+    fields = (value_of(text).get("models") or {}).get(model)
+    variants = fields.get("variants") if isinstance(fields, dict) else None
+    if not variants or name not in variants:
+        return text
+    section = ("models", model, "variants")
+    return with_value(text, (*section, name) if len(variants) > 1 else section, None)
+
+
 def with_keys(text: str, key_file: str) -> str:
     """The text with `keys` set."""
     return with_value(text, ("keys",), key_file)

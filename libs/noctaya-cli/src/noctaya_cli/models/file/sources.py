@@ -17,6 +17,7 @@ from noctaya_api.aliases import is_model_name
 from noctaya_api.hub_page import read_address
 from noctaya_api.model_source import ModelSource, ModelSourceError, Scheme, parse_model_source
 from noctaya_service.text.labels import MAX_NAME_LENGTH
+from noctaya_service.weights.adapter_files import CONFIG
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.command import start_problem
@@ -24,6 +25,7 @@ from noctaya_cli.models.file.numbered_names import name_in, numbered, numbered_n
 from noctaya_cli.models.file.reading import Entry, ModelsFile, command_here, settings_here, size_of
 from noctaya_cli.models.file.values import MAX_EXPANDED, TOO_LARGE
 from noctaya_cli.models.naming import full_name, service_name
+from noctaya_cli.models.on_disk.adapters import adapter_at
 from noctaya_cli.models.on_disk.folders import models_in_folder
 from noctaya_cli.models.on_disk.mounts import MountHangs, hung_paths, named_paths
 from noctaya_cli.models.on_disk.ollama_store import (
@@ -96,6 +98,8 @@ def resolve_source(text: str, base: Path | None = None) -> list[Located]:
         return found
     if not os.path.exists(path):  # noqa: PTH110 - never raises
         raise OptionError(f"{path}: there is no such file or folder")
+    if inner := min(path.glob(f"*/{CONFIG}"), default=None):
+        raise OptionError(f"{path}: has adapters in its subfolders; name one, such as {inner.parent}")
     lack = "has no GGUF file, and no config.json beside weights" if path.is_dir() else "is not a GGUF file"
     raise OptionError(f"{path}: {lack}")
 
@@ -246,6 +250,8 @@ def _in_folder(folder: Path) -> list[Located]:
         paths = models_in_folder(folder)
     except OSError as error:
         raise OptionError(f"{folder}: can't be read: {error.strerror}") from error
+    if not paths and adapter_at(folder):
+        paths = [folder]
     if len(paths) == 1:
         return [_located(paths[0])]
     counts, found = Counter(path.name for path in paths if path != folder), []

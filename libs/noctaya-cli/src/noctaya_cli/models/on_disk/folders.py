@@ -50,7 +50,7 @@ def _models_among(names: Mapping[Path, Sequence[str]]) -> Iterator[Path]:
     wholes = set[Path]()  # their subfolders are copies or parts, such as checkpoint-500 or text_encoder
     for folder, files in names.items():
         shards = dict.fromkeys(map(first_shard, filter(is_model, files)))
-        ggufs = [folder / name for name in shards if not _is_accessory(folder / name)]
+        ggufs = [folder / name for name in shards if not is_accessory(folder / name)]
         yield from ggufs
         is_checkpoint = checkpoint_format(files) is not None
         if is_checkpoint and not ggufs and wholes.isdisjoint(folder.parents):
@@ -59,7 +59,7 @@ def _models_among(names: Mapping[Path, Sequence[str]]) -> Iterator[Path]:
             wholes.add(folder)
 
 
-def _is_accessory(file: Path) -> bool:
+def is_accessory(file: Path) -> bool:
     """Tell whether a GGUF file only adds to a model, as an adapter does."""
     if file.name.lower().startswith(_ACCESSORY_NAMES):
         return True

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api.gguf_names import first_shard, is_model, is_projector, shards
+from noctaya_service.weights.adapter_files import CONFIG
 from noctaya_service.weights.listing import ListedFile, ModelListing
 from noctaya_service.weights.listing_reader import read_details
 
@@ -27,6 +28,9 @@ def list_path(path: Path) -> ModelListing:
         folders = [path, *filter(Path.is_dir, map(path.joinpath, _SUBFOLDERS))]
         files = (file for folder in folders for file in folder.iterdir() if file.is_file())
         sizes = {str(file.relative_to(path)): file.stat().st_size for file in files}
+        if "config.json" not in sizes:  # an adapter whose training has left only checkpoints
+            configs = filter(Path.is_file, path.glob(f"checkpoint-*/{CONFIG}"))
+            sizes |= {str(file.relative_to(path)): file.stat().st_size for file in configs}
         listing = _with_own_projector(path, sizes)
         return listing.model_copy(update={"damaged": incomplete_weights(path, sizes) | listing.damaged})
     parts = [path.with_name(name) for name in shards(path.name)]

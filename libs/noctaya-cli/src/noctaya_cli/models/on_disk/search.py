@@ -12,7 +12,7 @@ from noctaya_service.weights.shard_index import unindexed_weights
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.describe.checkpoint import checkpoint_format, weight_files
-from noctaya_cli.models.on_disk.folders import files_below
+from noctaya_cli.models.on_disk.folders import files_below, is_accessory
 from noctaya_cli.models.on_disk.hub_cache import find_hub_cache
 from noctaya_cli.models.on_disk.local_listing import incomplete_weights
 from noctaya_cli.models.on_disk.ollama_store import read_stored, stored_manifests
@@ -71,5 +71,7 @@ def _complete_models(snapshot: Path) -> Iterator[tuple[str, int]]:
         if len(shards(f"{Path(weights[0]).stem}.gguf")) <= len(weights):
             yield "", sum(map(sizes.__getitem__, weights))
     for model in gguf_models(sizes):
+        if is_accessory(snapshot / model):
+            continue
         if all(parts := [sizes.get(each, 0) for each in shards(model)]):
             yield f"/{model}", sum(parts)

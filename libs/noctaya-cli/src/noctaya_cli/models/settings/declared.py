@@ -515,7 +515,7 @@ class Settings:
             is_cluster_only=True,
         ),
     )
-    # The file has a section for these. `ModelSpec.adapters` has what they mean for the engine.
+    # The file has a section for these. `engine_settings` keeps what they mean for the engine.
     variants: tuple[VariantSetting, ...] = setting(default=(), kind=Kind(tuple, ""), restarts=False)
 
     def has(self, name: str) -> bool:

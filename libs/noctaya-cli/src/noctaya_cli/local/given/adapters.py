@@ -1,0 +1,46 @@
+"""Turns the adapters among the arguments of `noctaya run` into variants of their bases."""
+
+import os
+import shlex
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from noctaya_service.weights.adapter_files import Adapter
+
+from noctaya_cli.errors import OptionError
+from noctaya_cli.models.bases import base_repository, base_text, likely_bases, names_gguf
+from noctaya_cli.models.settings.variant import VariantSetting
+from noctaya_cli.planner.spec import ModelSpec
+
+
+def on_their_bases(specs: Sequence[ModelSpec], look_up: Callable[[str], ModelSpec]) -> list[ModelSpec]:
+    """Return the models, with the adapters as their variants. Raises OptionError.
+
+    An adapter's base is the given model that it names, or else the only given model. Failing both, `look_up`
+    gets the source that the adapter names.
+    """
+    models = {spec.name: spec for spec in specs if not spec.as_adapter}
+    only = list(models) if len(models) == 1 else []
+    for spec in specs:
+        if (adapter := spec.as_adapter) is None:
+            continue
+        names = likely_bases(adapter, {name: each.uri for name, each in models.items()}) or only
+        base = models[names[0]] if names else look_up(_named_base(spec, adapter))
+        models[base.name] = replace(base, variants=(*base.variants, VariantSetting(spec.name, spec.uri)))
+    return list(models.values())
+
+
+def _named_base(spec: ModelSpec, adapter: Adapter) -> str:
+    """Find the source of an adapter's base. Raises OptionError."""
+    source, repository = spec.files.source, base_repository(adapter)
+    hub = source.scheme if source and source.is_hub else "hf"
+    if names_gguf(adapter.base) == adapter.is_gguf:
+        # A downloaded adapter can't know this machine's paths.
+        if source is None and os.path.exists(adapter.base):  # noqa: PTH110 - never raises
+            return adapter.base
+        if repository:
+            return f"{hub}://{repository}"
+    raise OptionError(
+        f"{spec.uri} is a LoRA adapter for {base_text(adapter)}; give that model too, as in "
+        f"`noctaya run MODEL {shlex.quote(spec.uri)}`"
+    )
