@@ -107,6 +107,8 @@ def _parser() -> argparse.ArgumentParser:
 
     _add_check(commands.add_parser("check", help="find damaged weights, or else remove compiled kernels"))
 
+    _add_adapters(commands.add_parser("adapters", help="fetch, check and remove a model's LoRA adapters"))
+
     wait = commands.add_parser("wait", help="return once a model is there")
     wait.add_argument("--marker", required=True, type=_absolute)
     wait.add_argument("--source", help="the marker must be that of this URI")
@@ -127,6 +129,16 @@ def _add_download(download: argparse.ArgumentParser) -> None:
     download.add_argument("--revision", default="", help="what `resolve` found; no other content is taken")
     download.add_argument("--sidecar", action="store_true", help=_SIDECAR)
     download.set_defaults(command=_download, serve=True)
+
+
+def _add_adapters(adapters: argparse.ArgumentParser) -> None:
+    adapters.add_argument("--root", required=True, type=_absolute, help="directory of one model's adapters")
+    adapters.add_argument("--order", type=_absolute, help="JSON file; NOCTAYA_PREWARM_ADAPTERS by default")
+    adapters.add_argument("--report", type=_absolute, help="file to write the results to")
+    adapters.add_argument("--update", action="store_true", help="ask each source for its newest version")
+    adapters.add_argument("--strict", action="store_true", help="fail if any adapter does")
+    _add_reuse(adapters)
+    adapters.set_defaults(command=_adapters, serve=True)
 
 
 def _add_check(check: argparse.ArgumentParser) -> None:
@@ -222,6 +234,20 @@ def _download(run: Run, arguments: argparse.Namespace) -> None:
         update=arguments.update,
         reuse=_reuse(arguments),
         revision=arguments.revision,
+    )
+
+
+def _adapters(run: Run, arguments: argparse.Namespace) -> None:
+    from noctaya_prewarm.adapters.command import bring_adapters, read_order  # noqa: PLC0415
+
+    bring_adapters(
+        run,
+        read_order(run, arguments.order),
+        root=arguments.root,
+        report_file=arguments.report,
+        update=arguments.update,
+        strict=arguments.strict,
+        reuse=_reuse(arguments),
     )
 
 

@@ -26,8 +26,7 @@ _Digest = Annotated[str, Field(pattern=rf"^([0-9a-f]{{{DIGEST_LENGTH}}})?$")]
 
 def folder_name(name: str, digest: str) -> str:
     """The folder of one version, which is also the engine's name for it."""
-    # Engines read a slash as a path, and a colon as the start of a scale or of an adapter's name.
-    return f"{name.replace('/', '_').replace(':', '_')}-{digest}"
+    return f"{name}-{digest}"
 
 
 class _Message(BaseModel):
@@ -72,7 +71,7 @@ class Location(_Message):
 class WantedAdapter(_Message):
     """One variant's adapter."""
 
-    name: str = Field(pattern=r"^[^.\x00-\x20][^\x00-\x20]*$")
+    name: str = Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]*$")
     source: Location
     version: str = Field(default="", description="Any text. When it changes, the source is asked again.")
     digest: _Digest = Field(default="", description="From an earlier result; no other content is taken.")

@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
 from typing import Any, Final
 
 from noctaya_api.gguf_names import shards
@@ -61,6 +62,24 @@ def read_details(listing: ModelListing, sizes: Mapping[str, int], open_file: Ope
                 files.damaged[file.path] = f"it is {what}"
     problems = {"damaged": files.damaged, "notes": (*listing.notes, *notes, *files.notes)}
     return listing.model_copy(update=details | headers | problems)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Tokenizer:
+    """What a trainer may have changed in a tokenizer."""
+
+    chat_template: str = ""
+    added: frozenset[str] = frozenset()
+
+
+def read_tokenizer(sizes: Mapping[str, int], open_file: Opener) -> Tokenizer:
+    """Read a tokenizer's small files, and pass over damaged ones. Errors of `open_file` pass through."""
+    files = _Files(sizes, open_file)
+    settings = files.object("tokenizer_config.json", _MAX_TOKENIZER_BYTES) or {}
+    added = set(files.object("added_tokens.json") or ())
+    if isinstance(tokens := settings.get("added_tokens_decoder"), dict):
+        added.update(str(token.get("content")) for token in tokens.values() if isinstance(token, dict))
+    return Tokenizer(chat_template=_chat_template(files, settings).strip(), added=frozenset(added))
 
 
 class _Files:

@@ -5,7 +5,10 @@ import os
 import ssl
 import sys
 import tempfile
+from functools import lru_cache
 from pathlib import Path
+
+from noctaya_service.weights.hub_cache import modified
 
 from noctaya_prewarm.errors import BadSettings
 
@@ -28,13 +31,23 @@ def tls_context(ca_file: Path | None) -> ssl.SSLContext:
     Raises:
         BadSettings: a file holds no certificate or can't be read.
     """
+    files = {name: Path(value) for name in _VARIABLES if (value := os.environ.get(name))}
+    if ca_file is not None and ca_file.exists():
+        files = {"NOCTAYA_PREWARM_CA_FILE": ca_file, **files}
+    paths = (
+        *map(str, files.values()),
+        os.environ.get("SSL_CERT_FILE", ""),
+        os.environ.get("SSL_CERT_DIR", ""),
+    )
+    return _context(tuple(files.items()), tuple((path, modified(path)) for path in paths if path))
+
+
+@lru_cache(maxsize=8)
+def _context(files: tuple[tuple[str, Path], ...], _times: object) -> ssl.SSLContext:
+    """Loading the authorities takes longer than a small download, so it is repeated only after a change."""
     context = ssl.create_default_context()
-    for name, path in (
-        ("NOCTAYA_PREWARM_CA_FILE", ca_file if ca_file is not None and ca_file.exists() else None),
-        *((name, Path(value)) for name in _VARIABLES if (value := os.environ.get(name))),
-    ):
-        if path is not None:
-            _load(context, name, path)
+    for name, path in files:
+        _load(context, name, path)
     return context
 
 

@@ -49,6 +49,14 @@ _PARAMETER: Final = re.compile(r'(\w+)=(?:"([^"]*)"|([^\s,]*))')
 _TOKEN: Final = re.compile(r"[!-~]+")
 
 
+class Declined(NetworkFault):
+    """A registry or its token service answers, but not with what was asked for."""
+
+    def __init__(self, message: str, status: int) -> None:
+        super().__init__(message)
+        self.status = status
+
+
 class Repository:
     """Reads a repository's manifests, with the login of the distribution specification. Close it at the end.
 
@@ -72,7 +80,7 @@ class Repository:
         through_proxy: bool = True,
     ) -> None:
         self._scheme = "http" if plain_http else "https"
-        self._url = f"{self._scheme}://{_API_HOSTS.get(registry, registry)}/v2/{name}/manifests/"
+        self._url = f"{self._scheme}://{_API_HOSTS.get(registry, registry)}/v2/{name}"
         self._scope = f"repository:{name}:pull"
         self._credential = credential
         self._client = Client(context=context, timeout=_TIMEOUT, agent=_AGENT, through_proxy=through_proxy)
@@ -89,16 +97,26 @@ class Repository:
             NetworkFault: the registry can't be reached, or answers with anything else.
             BadSettings: a proxy can't be used.
         """
-        url, accept = self._url + reference, {"Accept": ", ".join((*MANIFEST_TYPES, *INDEX_TYPES))}
+        url = f"{self._url}/manifests/{reference}"
+        accept = {"Accept": ", ".join((*MANIFEST_TYPES, *INDEX_TYPES))}
         status, challenge, body = self._send(Request(url=url, headers=accept, credentials=self._login))
         if status == 401:
             self._login = self._answer(challenge)
             status, _, body = self._send(Request(url=url, headers=accept, credentials=self._login))
         if status != 200:
-            raise NetworkFault(f"{url} answers with status {status}")
+            raise Declined(f"{url} answers with status {status}", status)
         if len(body) > MAX_MANIFEST:
             raise NetworkFault(f"{url} answers with more than {MAX_MANIFEST} bytes")
         return body
+
+    def blob_request(self, digest: str) -> Request:
+        """How to ask for a layer, with the login that its manifest needed."""
+        return Request(url=f"{self._url}/blobs/{digest}", credentials=self._login)
+
+    def log_in_again(self, reference: str) -> None:
+        """Replace a token before it expires. Raises as `manifest`."""
+        self._login = {}
+        self.manifest(reference)
 
     def _answer(self, challenge: str) -> dict[str, str]:
         """The header that a `WWW-Authenticate` challenge asks for."""
@@ -133,7 +151,7 @@ class Repository:
             answer = json.loads(body)
             return str(answer.get("token") or answer["access_token"])
         except (ValueError, RecursionError, AttributeError, KeyError):
-            raise NetworkFault(f"the registry's token service gives no token (status {status})") from None
+            raise Declined(f"the registry's token service gives no token (status {status})", status) from None
 
     def _send(self, request: Request) -> tuple[int, str, bytes]:
         """Status, challenge and body. The challenge of a server that was redirected to gets no credential."""
@@ -219,6 +237,17 @@ def _fetch(run: Run, model: ModelSource, *, config: Path | None, plain_http: boo
 def _fetch_once(
     run: Run, model: ModelSource, *, config: Path | None, plain_http: bool, through_proxy: bool
 ) -> tuple[str, Resolved]:
+    repository = open_repository(
+        run, model, config=config, plain_http=plain_http, through_proxy=through_proxy
+    )
+    with closing(repository):
+        return read_manifest(repository, model)
+
+
+def open_repository(
+    run: Run, model: ModelSource, *, config: Path | None, plain_http: bool, through_proxy: bool = True
+) -> Repository:
+    """A model's repository, with the credential that `config` has for it. Raises BadSettings."""
     registry, name = registry_of(model)
     credential = Credential()
     if config is not None:
@@ -227,7 +256,7 @@ def _fetch_once(
         except OSError as error:
             raise BadSettings(f"{config} can't be read ({error.strerror})") from error
     context = tls_context(run.settings.ca_file)
-    repository = Repository(
+    return Repository(
         registry,
         name,
         credential=credential,
@@ -236,15 +265,19 @@ def _fetch_once(
         through_proxy=through_proxy,
     )
 
+
+def read_manifest(repository: Repository, model: ModelSource) -> tuple[str, Resolved]:
+    """The digest that a model's reference stands for, and its verified manifest. Raises PrewarmError."""
+    registry, _ = registry_of(model)
+
     def read(digest: str) -> bytes:
         content = repository.manifest(f"sha256:{digest}")
         if hashlib.sha256(content).hexdigest() != digest:
             raise NetworkFault(f"{registry} answers with other bytes than those of sha256:{digest}")
         return content
 
-    with closing(repository):
-        content = read(model.digest) if model.digest else _of_tag(repository, model.tag)
-        return hashlib.sha256(content).hexdigest(), resolve(content, read)
+    content = read(model.digest) if model.digest else _of_tag(repository, model.tag)
+    return hashlib.sha256(content).hexdigest(), resolve(content, read)
 
 
 def _of_tag(repository: Repository, tag: str) -> bytes:

@@ -40,6 +40,8 @@ class Run:
         """What the user should know besides, such as the files that were left out."""
         self.findings: list[str] = []
         """What `check` has found, in words for the operator."""
+        self.adapters = ""
+        """The packed report of `adapters`."""
         self._deadline = clock() + settings.deadline if limited else math.inf
         self._ended = threading.Event()
         self._lock = threading.Lock()

@@ -76,5 +76,7 @@ class AgentSettings(BaseSettings):
     """Whether to hash the target, and replace only its wrong files; see `cache.repair`."""
     served_revision: str = ""
     """The revision to download if the target has no marker, and the source still has that revision."""
+    adapters: str = ""
+    """The order for `adapters`, unless `--order` names a file."""
     lease: GoDuration = Field(default=30.0, ge=1)
     """An agent that gives no sign of life for that long loses the target to the next one."""

@@ -31,6 +31,8 @@ def describe(run: Run, error: PrewarmError | None) -> dict[str, object]:
         content["digest"] = run.digest
     if run.findings:
         content["findings"] = " ".join(run.findings)
+    if run.adapters:
+        content["adapters"] = run.adapters
     return content
 
 

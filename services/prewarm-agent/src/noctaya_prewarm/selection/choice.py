@@ -78,7 +78,7 @@ def choose(
     paths = {str(file.path) for file in listing.files}
     if not paths:
         raise NotFound("the source holds no file")
-    named = _named_by_uri(source, paths)
+    named = named_by_uri(source, paths)
     automatic = not (named or wanted.include or wanted.exclude)
     if automatic:
         chosen = paths - further_copies(paths, _unindexed(listing, read))
@@ -120,7 +120,8 @@ def _unindexed(listing: Listing, read: Callable[[RemoteFile], bytes]) -> set[str
     return unindexed_weights(sizes, lambda path: read(files[path]))
 
 
-def _named_by_uri(source: ModelSource, paths: Collection[str]) -> set[str]:
+def named_by_uri(source: ModelSource, paths: Collection[str]) -> set[str]:
+    """The GGUF files that a URI selects, if it does. Raises NotFound."""
     if source.quantization:
         return gguf.by_quantization(paths, source.quantization)
     # In a bucket, a key that ends in .gguf may also be a folder.

@@ -1,0 +1,1 @@
+"""`adapters`: brings, checks and removes the LoRA adapters of one service."""
