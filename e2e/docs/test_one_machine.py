@@ -10,7 +10,7 @@ from noctaya_pages.commands import ON_ONE_MACHINE, WITH_THEIR_OWN_FILE, Example,
 from noctaya_pages.machine import SKIPPED, new_machine
 from noctaya_pages.output import missing_lines
 
-FIRST_GUIDE, ADD_MODELS, FROM_OLLAMA, FROM_LLAMA_SWAP, *OTHERS = ON_ONE_MACHINE
+FIRST_GUIDE, ADD_MODELS, FROM_OLLAMA, FROM_LLAMA_SWAP, FINE_TUNES, *OTHERS = ON_ONE_MACHINE
 WITH_THE_FIRST_RUN = [page for page in OTHERS if page not in WITH_THEIR_OWN_FILE]
 pytestmark = pytest.mark.timeout(900)
 
@@ -32,6 +32,15 @@ def test_the_first_guide_and_the_guides_that_use_its_run(tmp_path: Path) -> None
 def test_the_guide_to_adding_models(tmp_path: Path) -> None:
     with new_machine(tmp_path, "llama-server") as machine:
         machine.follow(ADD_MODELS)
+    if differences := machine.differences():
+        pytest.fail(differences, pytrace=False)
+
+
+@pytest.mark.slow
+def test_the_guide_to_fine_tunes(tmp_path: Path) -> None:
+    with new_machine(tmp_path, "llama-server") as machine:
+        machine.write_adapters("sql", "support")
+        machine.follow(FINE_TUNES)
     if differences := machine.differences():
         pytest.fail(differences, pytrace=False)
 

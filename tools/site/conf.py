@@ -37,6 +37,7 @@ NAVIGATION = {
     "guides/rented-gpus guides/eks guides/eks-auto-mode guides/gke "
     "guides/aks guides/fallbacks guides/busy-models guides/many-models guides/other-platforms "
     "guides/cold-starts guides/usage guides/slow-or-failed guides/manifests guides/own-weights "
+    "guides/fine-tunes "
     "guides/updates guides/offline",
     "Concepts": "concepts/runs concepts/engine-choice concepts/states concepts/live-changes concepts/turns "
     "concepts/access concepts/cache concepts/deploying",

@@ -202,6 +202,20 @@ def test_waits_for_a_start_stand_apart_from_those_at_a_busy_model(api: FakeApi, 
     assert (header[-3:-1], row[-3:-1]) == (["requests_busy_waited", "busy_wait_seconds"], ["2", "5"])
 
 
+def test_variants_are_summed_and_the_table_has_the_busiest(api: FakeApi, usage: Command) -> None:
+    document = json.loads(page({"models/code": {"eve": used(200)}}))
+    document["services"][0]["variants"] = {f"v{each}": used(1) for each in range(199)} | {
+        "z": used(1, requests=9)
+    }
+    for number in (1, 2):
+        api.texts[path(objects.shared_pod(number=number))] = json.dumps(document)
+    text = " ".join(usage("code").stdout.split())
+    assert "VARIANT OF REQUESTS INPUT OUTPUT z code 18 2 4 " in text
+    assert "(180 more) code 360 360 720" in text
+    *_, last = csv.DictReader(io.StringIO(usage("code", "-o", "csv").stdout))
+    assert (last["row"], last["variant"], last["requests"]) == ("variant", "z", "18")
+
+
 def test_estimates_stand_apart_from_reported_tokens(api: FakeApi, usage: Command) -> None:
     assert "ESTIMATED" not in usage().stdout
     left = used(1, answersWithoutUsage=1, estimatedInputTokens=30, estimatedOutputTokens=450)

@@ -1,6 +1,5 @@
 """The recipes and the guide "Come from vLLM or KubeAI", read by the real planner."""
 
-import json
 import re
 import shlex
 from itertools import pairwise
@@ -51,9 +50,10 @@ def test_a_team_gets_isolated_engines_at_its_own_url(apply: Deploy) -> None:
     assert "http://{name}.{namespace}.svc/v1".format(**planned["LLMGateway"]["metadata"]) in guide("recipes")
 
 
-def test_the_default_for_thinking_reaches_the_engine_as_json(api: Store, apply: Deploy) -> None:
-    apply(THINKING)
-    assert json.loads(engine_flags(api)["--default-chat-template-kwargs"]) == {"enable_thinking": False}
+def test_thinking_on_and_off_takes_one_engine(api: Store, apply: Deploy) -> None:
+    apply(THINKING, "--no-wait")
+    (spec,) = specs(api).values()
+    assert spec["variants"] == [{"name": "chat-fast", "defaults": {"think": False}}]
 
 
 def test_the_speech_server_is_valid(tmp_path: Path) -> None:

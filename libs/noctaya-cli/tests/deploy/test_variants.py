@@ -18,6 +18,7 @@ from . import samples
 from .conftest import TOKEN, Deploy
 from .samples import Object
 from .store import OWN_SERVICES, SECRETS, Store, specs
+from .test_rented_guide import guide, pieces
 
 BASE = "models:\n  qwen:\n    source: hf://Qwen/Qwen3-8B\n"
 SQL = BASE + "    variants:\n      sql: {adapter: hf://acme/sql-lora, overrides: {temperature: 0}}\n"
@@ -81,6 +82,12 @@ def test_only_retraining_changes_the_service(api: Store, apply: Deploy, world: W
     assert "fetches a new version of sql" in said
     assert "updated LLMService qwen: spec.variants\n" in said
     assert specs(api)["qwen"]["variants"] == [sql | {"version": "@" + "b" * 16}]
+
+
+def test_the_guide_shows_what_deploy_prints(apply: Deploy) -> None:
+    (file,) = pieces("fine-tunes")
+    _, shown = guide("fine-tunes").split("$ noctaya deploy ~/fine-tunes.yaml\n")
+    assert set(shown.partition("```")[0].splitlines()) <= set(apply(file).stdout.splitlines())
 
 
 def test_parameters_change_nothing_else(apply: Deploy) -> None:

@@ -4,7 +4,8 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from noctaya_cli.control.file.adding import Addition, add_model
+from noctaya_cli.control.file.adding import Addition
+from noctaya_cli.control.file.adding_variant import add_source
 from noctaya_cli.models.file import editing
 from noctaya_cli.planner import placement
 
@@ -38,7 +39,7 @@ def test_add_parses_each_version_of_the_file_once_and_fits_once(
 ) -> None:
     parses = count_calls(monkeypatch, editing, "parse_models_file")
     path = host.write("models.yaml", b"models: {old: chat.gguf}\n")
-    add_model(Addition(path=path, source="chat.gguf", name="new", settings={}, replace=False), say=print)
+    add_source(Addition(path=path, source="chat.gguf", name="new", settings={}, replace=False), say=print)
     assert (len(parses), len(fits), "new:" in path.read_text()) == (2, 1, True)
 
 

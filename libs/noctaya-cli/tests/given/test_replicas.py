@@ -3,7 +3,8 @@
 from pathlib import Path
 
 import pytest
-from noctaya_cli.control.file.adding import Addition, add_model
+from noctaya_cli.control.file.adding import Addition
+from noctaya_cli.control.file.adding_variant import add_source
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.scaling_policy import Scaling
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -93,7 +94,7 @@ def test_add_writes_no_minimum_above_the_maximum(host: Host, monkeypatch: pytest
     path = host.write("models.yaml", b"models: {}\n")
     addition = Addition(path=path, source="a.gguf", name="a", settings={"minReplicas": "2"}, replace=False)
     with pytest.raises(OptionError, match="set maxReplicas to 2"):
-        add_model(addition, say=print)
+        add_source(addition, say=print)
     assert path.read_text() == "models: {}\n"
 
 

@@ -34,6 +34,7 @@ ON_ONE_MACHINE: Final = (
     "docs/guides/add-models.md",
     "docs/guides/from-ollama.md",
     "docs/guides/from-llama-swap.md",
+    "docs/guides/fine-tunes.md",
     "docs/guides/clients.md",
     "docs/guides/slow-or-failed.md",
     "docs/guides/keys.md",

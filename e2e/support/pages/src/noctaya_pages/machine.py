@@ -4,6 +4,7 @@ The tests have no GPU and download no GGUF repository, so these are substituted,
 
 - Hugging Face: a stand-in has SmolLM2-135M and all-MiniLM-L6-v2 under the names in REPOSITORIES.
 - The reader's files: `~/gguf` holds links to FILES, and real Ollama creates OLLAMA_MODEL from SmolLM2-135M.
+- The reader's adapters in `~/adapters` are faint noise for SmolLM2-135M.
 - The engines run one thread and write at most ANSWER_TOKENS tokens, which saves time.
 - No llama-server starts during an example in which a fallback answers, since our small models load too fast.
 - The ports 8080 and 11434 are free ones, and `--host 0.0.0.0` is loopback.
@@ -27,6 +28,7 @@ import noctaya_parts
 from noctaya_kit import Child, Hold, NotYet, beside, free_ports, json_lines, until
 from noctaya_model_hub import Hub, running_hub
 from noctaya_model_hub.content import Content
+from noctaya_small_models.adapters import write_gguf_adapter
 from noctaya_small_models.catalogue import EMBEDDER, GGUF, MAIN, MODELS, NEIGHBOUR, ensure_model
 
 from noctaya_pages.commands import Example, examples_in, fences
@@ -143,6 +145,13 @@ class Machine:
             self._execute(Example(f"ollama create {OLLAMA_MODEL} > /dev/null 2>&1"))
         finally:
             server.stop()
+
+    def write_adapters(self, *names: str) -> None:
+        """Make GGUF adapters in `~/adapters`, which name their base as llama.cpp's converter does."""
+        base, repository = ensure_model(CHAT) / GGUF, "HuggingFaceTB/SmolLM2-135M-Instruct"
+        for seed, name in enumerate(names):
+            file = self._home / "adapters" / f"{name}.gguf"
+            write_gguf_adapter(file, base, seed=seed, scale=0.01, base_repository=repository)
 
     def download_models_of(self, page: str) -> None:
         """Download the models of a page's files. If a busy hub is slow, a run would begin without them."""

@@ -45,11 +45,14 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
     replace: Annotated[bool, typer.Option("--replace", help="Replace another source of that name.")] = False,
     model: Annotated[str | None, _option("NAME", "A remote model's name on its server.")] = None,
     key_file: Annotated[str | None, _option("FILE", "A file with the key for that server.")] = None,
+    base: Annotated[str | None, _option("MODEL", "The model of the file that a LoRA adapter is for.")] = None,
 ) -> None:
     """Check that a model fits, download it, and add it to the models file. A run serves it at once.
 
     For a model that is downloaded already, fetch what its source has changed since. The model's name can
     stand for its source.
+
+    For a LoRA adapter, check it against its base, and add it as a variant of that model.
 
     For the URL of an API like OpenAI's, check the address, the key and the name, and add a remote model.
 
@@ -57,12 +60,15 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
 
     \b
     noctaya add hf://Qwen/Qwen3-8B-GGUF:Q4_K_M --name chat
+    noctaya add ./sql-lora --base chat --name sql
     noctaya add ollama://llama3.2:3b
     noctaya add --from-ollama
     noctaya add ./my-model.gguf --context 32k -- -ctk q8_0 -ctv q8_0
     noctaya add https://api.example.com/v1 --name hosted --model qwen3-32b --key-file hosted.key
     """
     settings = _fields(typed, invocation.meta.get(ENGINE_ARGUMENTS))
+    if base and files is None:
+        raise typer.BadParameter("--base needs an adapter as SOURCE")
     if from_ollama and (files is not None or name or replace or model or key_file):
         raise typer.BadParameter("--from-ollama takes no SOURCE, --name, --replace, --model or --key-file")
     if files is None and not from_ollama:
@@ -70,9 +76,10 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
             raise typer.BadParameter("these options need a SOURCE")
         _show_models_on_disk()
         return
-    from noctaya_cli.control.file.adding import Addition, add_model  # noqa: PLC0415
+    from noctaya_cli.control.file.adding import Addition  # noqa: PLC0415
     from noctaya_cli.control.file.adding_ollama import add_store  # noqa: PLC0415
     from noctaya_cli.control.file.adding_remote import RemoteAddition, add_remote, names_remote  # noqa: PLC0415
+    from noctaya_cli.control.file.adding_variant import add_source  # noqa: PLC0415
     from noctaya_cli.models.file.reading import default_path  # noqa: PLC0415
 
     path = file or default_path()
@@ -83,10 +90,12 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
             elif not names_remote(files, path):
                 if model or key_file:
                     fail("--model and --key-file need the URL of an API, such as https://api.example.com/v1")
-                add_model(
-                    Addition(path=path, source=files, name=name, settings=settings, replace=replace), say=_say
+                add_source(
+                    Addition(path=path, source=files, name=name, settings=settings, replace=replace),
+                    base,
+                    say=_say,
                 )
-            elif settings.keys() - {"context"}:
+            elif base or settings.keys() - {"context"}:
                 fail("a remote model takes only --name, --model, --key-file, --context and --replace")
             else:
                 wanted = RemoteAddition(

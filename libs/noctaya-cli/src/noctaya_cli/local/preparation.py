@@ -104,8 +104,10 @@ def with_arguments(
     return _counted_for_manifests(options, environment)
 
 
-def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -> list[ServicePlan]:
-    """Plan the newest version of an entry's models, without the file's others. Raises OptionError."""
+def plan_entry(
+    file: ModelsFile, entry: Entry, environment: Mapping[str, str], *, newest: bool = True
+) -> list[ServicePlan]:
+    """Plan an entry's models alone, in their `newest` or their cached version. Raises OptionError."""
     detect = partial(detect_hardware, environment, own_builds=partial(builds_in, file, environment))
     hardware, written = detect(), load_manifests([])
     if any(run.live for run in read_runs()):  # its engines would pass for other programs
@@ -115,7 +117,7 @@ def plan_entry(file: ModelsFile, entry: Entry, environment: Mapping[str, str]) -
         machine=MachineReader(options, hardware, environment, detect=detect),
         asked=options,
         defaults=ModelSpec(uri="", name=""),
-        lookups=Lookups(newest=True),
+        lookups=Lookups(newest=newest),
     ).planned(replace(file, aliases={}, remotes=(), commands=()), written, wait=None, entries=[entry])
     reasons = list(lineup.plan.failures.values() or lineup.left_out.values())
     if not lineup.plan.models:

@@ -50,19 +50,20 @@ class Addition:
     replace: bool
 
 
-def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
+def add_model(addition: Addition, editor: Editor, *, say: Callable[[str], None]) -> None:
     """Raises OptionError; the file is then unchanged, unless the message is about a run."""
     check_name(addition.name)
     path = addition.path
-    editor = Editor(path)
     before = editor.preview(lambda text: text)
     addition = _with_source_of_name(addition, before)
     located = resolve_source(addition.source)
-    source = _absolute(addition.source) if isinstance(located[0].model, Path) else located[0].label
+    source = absolute_path(addition.source) if isinstance(located[0].model, Path) else located[0].label
     suggested = full_name(located[0].label) if len(located) == 1 else distinct_label(Path(source).name)
     settings = with_absolute_paths(addition.settings)
     meant = (each for each in before.entries if addition.name in {None, each.service})
-    name = next((each.name for each in meant if _has_source(path, each, source)), addition.name or suggested)
+    name = next(
+        (each.name for each in meant if is_same_source(path, each.source, source)), addition.name or suggested
+    )
     old = before.entry(name)
 
     def change(text: str) -> str:
@@ -75,7 +76,7 @@ def add_model(addition: Addition, *, say: Callable[[str], None]) -> None:
                     "choose another --name, or add --replace"
                 )
             return with_value(text, ("models", remote.name), {"source": source, **settings})
-        if entry is not None and _has_source(path, entry, source):
+        if entry is not None and is_same_source(path, entry.source, source):
             return with_model(text, entry.name, settings)
         if entry is not None and name not in {entry.name, distinct_label(entry.name)}:
             raise OptionError(f"{entry.place}: {name} {too_like(entry.name)}; choose another --name")
@@ -134,7 +135,7 @@ def _fetch(plan: ServicePlan, entry: Entry, *, say: Callable[[str], None]) -> bo
     if (weights := plan.weights) is None:
         return False
     before = marked_revision(weights.directory)
-    if notes := _download(weights):
+    if notes := download_weights(weights):
         say(f"  {notes}")
     say(f"  {describe_location(weights)}")
     return before not in {"", marked_revision(weights.directory)}
@@ -146,7 +147,7 @@ def check_name(name: str | None) -> None:
         raise OptionError("--name: give a short name without * or commas, such as chat")
 
 
-def _absolute(source: str) -> str:
+def absolute_path(source: str) -> str:
     """A path that works from any folder. A link keeps its name, which may be the model's."""
     path = Path(with_home(source))
     return os.path.normpath(path.parent.resolve() / path.name if ".." in path.parts else path.absolute())
@@ -162,14 +163,14 @@ def with_absolute_paths(settings: Mapping[str, Any]) -> dict[str, Any]:
     return changed
 
 
-def _has_source(path: Path, entry: Entry, source: str) -> bool:
-    """Whether the entry names the same models, however it is spelled."""
+def is_same_source(path: Path, written: str, source: str) -> bool:
+    """Whether a source in the file at `path` names the same files, however it is spelled."""
 
     def identity(text: str) -> list[object]:
         return [_identity(each.model) for each in resolve_source(text, path.absolute().parent)]
 
     with suppress(OptionError):
-        return identity(entry.source) == identity(source)
+        return identity(written) == identity(source)
     return False
 
 
@@ -179,7 +180,7 @@ def _identity(model: object) -> object:
     return model.resolve() if isinstance(model, Path) else model
 
 
-def _download(download: Download) -> str:
+def download_weights(download: Download) -> str:
     """Shows progress on standard error, and returns the download's notes."""
     console, due, is_there = Console(stderr=True), 0.0, is_complete(download)
     live = Live(console=console, transient=True, auto_refresh=False)

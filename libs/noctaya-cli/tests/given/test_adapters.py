@@ -1,0 +1,124 @@
+"""Adapters on the command line: `add`, `run`, `remove`, and the searches for models."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+from gguf import GGUFWriter
+from noctaya_cli.models.bases import likely_bases
+from noctaya_cli.models.file.reading import default_path, read_models_file
+from noctaya_cli.models.file.sources import resolve_source
+from noctaya_cli.models.on_disk.search import models_on_disk
+from noctaya_model_hub import Hub
+from noctaya_service.weights.adapter_files import Adapter
+from noctaya_small_models.adapters import write_peft_adapter, write_tiny_checkpoint
+
+from .conftest import Host
+from .test_file_commands import machine, noctaya  # noqa: F401 - a fixture
+
+
+@pytest.fixture
+def base(host: Host) -> Path:
+    folder = write_tiny_checkpoint(host.folder / "tiny")
+    write_peft_adapter(host.folder / "sql", folder)
+    return folder
+
+
+@pytest.fixture
+def gguf_adapter(host: Host) -> Path:
+    """An adapter without tensors, which is enough to be recognised."""
+    writer = GGUFWriter(file := host.folder / "law.gguf", "llama")
+    writer.add_type("adapter")
+    writer.write_header_to_file()
+    writer.write_kv_data_to_file()
+    writer.close()
+    return file
+
+
+def bases() -> dict[str, str]:
+    return {name: entry.name for name, entry in read_models_file(default_path()).bases.items()}
+
+
+def served(host: Host, *words: str) -> dict[str, list[str]]:
+    services = (each.service for each in host.options(*words).models)
+    return {each.name: [variant.name for variant in each.spec.variants] for each in services}
+
+
+def test_add_finds_the_base_and_a_bad_adapter_changes_nothing(host: Host, base: Path) -> None:
+    assert f"a LoRA adapter for {base}" in noctaya("add sql", code=1)
+    noctaya("add tiny")
+    assert "an adapter for tiny, of rank 8" in noctaya("add sql")
+    assert bases() == {"sql": "tiny"}
+    text = default_path().read_text()
+    write_peft_adapter(host.folder / "dora", base, use_dora=True)
+    for line, said in {
+        "dora": "DoRA",
+        "dora --name sql": "add --replace",
+        "dora --name tiny": "choose another --name",
+        "dora --base tin": "did you mean tiny?",
+        "dora --context 8k": "shares its model's engine",
+        "a.gguf --base tiny": "is no LoRA adapter",
+    }.items():
+        assert said in noctaya(f"add {line}", code=1)
+    assert default_path().read_text() == text
+    assert "\n  sql " in noctaya("list")
+    noctaya("remove sql")
+    assert bases() == {}
+
+
+def test_an_adapter_on_a_hub_names_its_base(host: Host, hub: Hub, base: Path) -> None:
+    adapter = write_peft_adapter(host.folder / "sql", base, base_model_name_or_path="org/Base")
+    for name, folder in {"org/Base": base, "org/sql-lora": adapter}.items():
+        hub.create(name, {file.name: file.read_bytes() for file in folder.iterdir()})
+    assert served(host, "hf://org/sql-lora") == {"base": ["sql-lora"]}
+    default_path().parent.mkdir(parents=True)
+    default_path().write_text("models: {chat: hf://org/Base}")
+    noctaya("add hf://org/sql-lora")
+    assert bases() == {"sql-lora": "chat"}
+
+
+def test_run_puts_adapters_on_one_base(host: Host, base: Path, gguf_adapter: Path) -> None:
+    write_peft_adapter(host.folder / "unfinished/checkpoint-500", base)
+    assert served(host, "sql", "unfinished") == {"tiny": ["sql", "unfinished"]}
+    assert served(host, "a.gguf", "law.gguf") == {"a": ["law"]}
+    assert f"`noctaya run MODEL {gguf_adapter}`" in host.refusal("law.gguf")
+
+
+@pytest.mark.parametrize(("adapter", "family"), [("./sql", "vllm"), ("./law.gguf", "llamacpp")])
+def test_the_engine_follows_the_adapter(host: Host, base: Path, adapter: str, family: str) -> None:
+    host.write("tiny/tiny.gguf")
+    host.write("models.yaml", f"models: {{tiny: {{source: ./tiny, variants: {{a: {adapter}}}}}}}".encode())
+    (model,) = host.options("models.yaml").models
+    assert model.runtime.spec.family == family
+
+
+def test_no_adapter_is_taken_for_a_model(host: Host, base: Path, gguf_adapter: Path) -> None:
+    shutil.copy(base / "config.json", host.folder / "sql")
+    assert [each.name for each in resolve_source(str(host.folder))] == ["a", "b", "tiny"]
+    snapshot = shutil.copytree(host.folder / "sql", host.folder / "hub/models--org--sql/snapshots/abc")
+    shutil.copy(gguf_adapter, snapshot)
+    assert models_on_disk({**os.environ, "HF_HUB_CACHE": str(host.folder / "hub")}) == []
+    host.write("models.yaml", b"models: {law: law.gguf, sql: sql}")
+    assert noctaya("validate models.yaml", code=1).count("this is no model") == 2
+    assert host.options("models.yaml").left_out.keys() == {"law", "sql"}
+
+
+@pytest.mark.parametrize(
+    ("named", "is_gguf", "found"),
+    [
+        ("Qwen/Qwen3-8B", False, ["full"]),
+        ("/root/hub/models--Qwen--Qwen3-8B/snapshots/abc", False, ["full"]),
+        ("unsloth/qwen3-8b-unsloth-bnb-4bit", False, ["full", "awq"]),
+        ("Qwen/Qwen3-8B", True, ["gguf"]),
+        ("Qwen/Qwen3-8B-Base", False, []),
+        ("", True, []),
+    ],
+)
+def test_a_base_is_found_by_its_name(named: str, is_gguf: bool, found: list[str]) -> None:
+    sources = {
+        "full": "hf://Qwen/Qwen3-8B@main",
+        "awq": "/models/Qwen3-8B-AWQ",
+        "gguf": "hf://Qwen/Qwen3-8B-GGUF:Q8_0",
+    }
+    assert likely_bases(Adapter(is_gguf=is_gguf, base=named), sources) == found
