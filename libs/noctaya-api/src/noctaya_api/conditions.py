@@ -252,6 +252,7 @@ class StepReason(StrEnum):
     DELETE_PREWARM_JOB = "DeletePrewarmJob"
     APPLY_NETWORK_POLICY = "ApplyNetworkPolicy"
     DELETE_NETWORK_POLICY = "DeleteNetworkPolicy"
+    APPLY_ADAPTERS = "ApplyAdapters"
     APPLY_STANDBY_FILES = "ApplyStandbyFiles"
     DELETE_STANDBY_FILES = "DeleteStandbyFiles"
     DELETE_LOST_POD = "DeleteLostPod"
@@ -288,6 +289,8 @@ class EventReason(StrEnum):
     REPAIRED = "Repaired"
     REPAIR_FAILED = "RepairFailed"
     WEIGHTS_CHANGED = "WeightsChanged"
+    VARIANT_READY = "VariantReady"
+    VARIANT_FAILED = "VariantFailed"
 
 
 class EventAction(StrEnum):
@@ -303,3 +306,4 @@ class EventAction(StrEnum):
     FOLLOW_SCHEDULE = "FollowSchedule"
     TAKE_TURNS = "TakeTurns"
     REPAIR = "Repair"
+    OBSERVE_VARIANTS = "ObserveVariants"

@@ -83,6 +83,9 @@ ANNOTATION_RUNNING_REPLICAS: Final = f"{GROUP}/running-replicas"
 # On Pods of a gateway for one service: the names and settings of the revision that runs
 ANNOTATION_RUNNING_ENGINE: Final = f"{GROUP}/running-engine"
 # On the same Pods: which replicas get a test request before any client's
+ANNOTATION_VARIANTS: Final = f"{GROUP}/variants"
+ANNOTATION_READS_VARIANTS: Final = f"{GROUP}/reads-variants"
+ANNOTATION_ADAPTERS: Final = f"{GROUP}/adapters"
 ANNOTATION_PROBE: Final = f"{GROUP}/probe"
 # On ScaledObjects: the service that gets the accelerators of this one
 ANNOTATION_TURN: Final = f"{GROUP}/turn"
@@ -136,6 +139,7 @@ CONTAINER_SERVING: Final = "serving"
 CONTAINER_GATEWAY: Final = "gateway"
 CONTAINER_SCALER: Final = "scaler"
 CONTAINER_PREWARM: Final = "prewarm"
+CONTAINER_ADAPTERS: Final = "prepare-adapters"
 CONTAINER_WAIT_FOR_PREWARM: Final = "wait-for-prewarm"
 CONTAINER_INSTALL_EXIT: Final = "install-exit"
 CONTAINER_HUB_TRUST: Final = "hub-trust"
@@ -362,6 +366,11 @@ def update_job_name(service: str) -> str:
 def repair_job_name(service: str) -> str:
     """Name of the Job that checks the cache after a failed start."""
     return f"{service}-repair"
+
+
+def adapter_job_name(service: str) -> str:
+    """Name of the Job that fetches and checks adapters."""
+    return f"{service}-lora"
 
 
 def source_check_job_name(service: str) -> str:

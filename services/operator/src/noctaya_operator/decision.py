@@ -16,6 +16,7 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus, PrewarmStat
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_core.update.states import RECHECK, Seen, advance, next_look
 
+from noctaya_operator.decide.adapters.steps import decide_adapters
 from noctaya_operator.decide.autoscaling import decide_autoscaling
 from noctaya_operator.decide.consent import remember_replaced
 from noctaya_operator.decide.drift import owned_fields
@@ -91,6 +92,7 @@ from noctaya_operator.report.document import DocumentUpdate, decide_document
 from noctaya_operator.report.events import Event, cache_events
 from noctaya_operator.report.notices import Notices, annotation_changes, notices_of
 from noctaya_operator.report.update import rolled_back, with_update
+from noctaya_operator.report.variants import with_variants
 from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, UsageFacts, pods_of, soonest
 
 FOREIGN_RETRY: Final = 60.0
@@ -156,14 +158,14 @@ def decide(snapshot: Snapshot) -> Decision:
         plan = snapshot.plan
         facts = _weights_facts(snapshot, backend)
         check = check_source(snapshot, facts)
-        writes += remember_replaced(snapshot)
-        writes += remember_left_out(snapshot)
-        writes += check.writes
+        writes += [*remember_replaced(snapshot), *remember_left_out(snapshot), *check.writes]
         weights = awaiting_check(plan, facts) if check.pending else decide_weights(plan, facts, now=now)
+        prune = weights.held and plan.cache is not None and not plan.cache.shared and plan.consent.prune
+        adapters = decide_adapters(snapshot, weights)
+        snapshot, weights = replace(snapshot, plan=adapters.plan), adapters.weights
         supervised = plan.serving.standby is not None and not weights.kept
-        snapshot = with_gateway_view(with_supervision(snapshot, wanted=supervised))
+        snapshot = with_variants(with_gateway_view(with_supervision(snapshot, wanted=supervised)))
         held = weights.held
-        prune = held and plan.cache is not None and not plan.cache.shared and plan.consent.prune
         objects, objects_change_in = _render_pass(snapshot, backend, hold=held, prune=prune)
         objects, stamp = stamped(objects, snapshot)
         snapshot = replace(snapshot, probe=probe_order(snapshot, stamp))
@@ -178,7 +180,7 @@ def decide(snapshot: Snapshot) -> Decision:
         for write in _writes(snapshot, objects, weights):
             writes.append(write)  # those before a refusal still count
         staging = decide_staging(snapshot, weights.state)
-        writes += staging.writes
+        writes += [*staging.writes, *adapters.writes]
     except PlanError as error:
         attached = snapshot.scaled_object is not None
         refusal = refuse(snapshot.service, error.reason, error.message, attached=attached, now=now)
@@ -214,6 +216,7 @@ def decide(snapshot: Snapshot) -> Decision:
             rollout.requeue_after,
             weights.retry_after,
             staging.requeue_after,
+            adapters.requeue_after,
             plan.override.wait(now),
             switch_recheck(snapshot),
             probe_recheck(snapshot),
@@ -393,7 +396,7 @@ def decide_frontend(snapshot: FrontendSnapshot, refusal: Decision) -> Decision:
     backend = backend_state(snapshot)
     held = _waits_for_weights(snapshot, backend) if refusal.held is None else refusal.held
     served = snapshot.plan.engine != UNKNOWN_ENGINE
-    snapshot = with_supervision(snapshot, wanted=False)
+    snapshot = with_variants(with_supervision(snapshot, wanted=False))
     objects, objects_change_in = _render_pass(snapshot, backend, hold=held) if served else ((), None)
     writes = [*_frontend_writes(snapshot, objects), *_deletions(snapshot)] if served else []
     state = frontend_state(snapshot, backend, _scaled_object_after(writes, snapshot), held=held)

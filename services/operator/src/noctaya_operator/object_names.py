@@ -93,6 +93,16 @@ class ObjectNames:
         return self._ref(JOBS, names.repair_job_name(self.service))
 
     @cached_property
+    def adapter_job(self) -> ObjectRef:
+        """Download and check of adapters."""
+        return self._ref(JOBS, names.adapter_job_name(self.service))
+
+    @cached_property
+    def adapter_record(self) -> ObjectRef:
+        """ConfigMap with the results of those checks."""
+        return self._ref(CONFIGMAPS, f"{self.service}-adapters")
+
+    @cached_property
     def backend(self) -> ObjectRef:
         """Deployment of the engine."""
         return self._ref(DEPLOYMENTS, self.service)
@@ -158,6 +168,8 @@ class ObjectNames:
             self.image_pull_job,
             self.source_check_job,
             self.repair_job,
+            self.adapter_job,
+            self.adapter_record,
             self.backend,
             self.backend_service,
             self.backend_pods,

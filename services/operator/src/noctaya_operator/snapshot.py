@@ -22,6 +22,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
     PodWait,
 )
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
+from noctaya_api.v1alpha1.llmservice_variants import VariantStatus
 from noctaya_core.engine.tasks import stated_task
 from noctaya_core.remote_models import fallback_problem
 from noctaya_service.usage.traffic import TrafficReading, creation_time
@@ -31,6 +32,7 @@ from noctaya_operator.kube.pods import active, address_of, finished, is_ready
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.prewarm import DownloadSite
 from noctaya_operator.plan.probe import ProbeOrder
 from noctaya_operator.plan.revision import Update, stamp_of
 from noctaya_operator.plan.service import ServicePlan
@@ -64,7 +66,9 @@ class Membership:
     fallback_served: bool = False
     """Whether it has a document of the service's fallback."""
     taken_names: frozenset[str] = frozenset()
-    """The main names of an update's two revisions that belong to others there."""
+    """The names of variants, and the main names of an update's two revisions, that others claim there."""
+    rivals: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """By such a name: when the oldest other service with it was created, and which that is."""
     keys_unreadable: bool | None = False
     """Whether its Pods can't read the service's keys; None until they have been asked."""
     servable_for: float = 0.0
@@ -213,6 +217,8 @@ class FrontendSnapshot:
     gateway_health: Sequence[ListedService] | None = None
     """What each gateway that answers says about the health of running replicas; None before they could."""
     membership: Membership = field(default_factory=Membership)
+    variants: Sequence[VariantStatus] = ()
+    """Their states. They are known once the pass has made the gateways' table."""
     turns: TurnOrders = NO_ORDERS
     trial: TrialOrders = NO_TRIAL
     pod_wait: PodWait | None = None
@@ -321,6 +327,8 @@ class Snapshot(FrontendSnapshot):
     """The prewarm agent's last answer."""
     update_download: Report | None = None
     """The last answer of the agent that brings new weights beside those that serve."""
+    adapter_site: DownloadSite | None = None
+    """Where the adapters' Job may run, if it is the first to use the service's claim."""
     pull_on: str = ""
     """The node of a running download, if the engine can run there and no Job pulls its image yet."""
     replica_download: Report | None = None

@@ -147,7 +147,7 @@ SELDOM: Final[Mapping[Right, str]] = {
     (names.GROUP, "llmgateways/finalizers", "update"): "the same for the objects of an LLMGateway",
     (names.GROUP, "llmgateways", "get"): "a status that somebody else changed first is read anew",
     (names.GROUP, "llmservices", "get"): "a status that somebody else changed first is read anew",
-    ("", "configmaps", "patch"): "the supervisor and policy of a service with standby",
+    ("", "configmaps", "patch"): "standby's supervisor and policy, and the record of adapters",
     ("", "namespaces", "get"): "the Pod Security level, for a service with standby",
     ("", "pods", "delete"): "a replica on a lost node",
     ("", "pods/log", "get"): "read when an engine has crashed",

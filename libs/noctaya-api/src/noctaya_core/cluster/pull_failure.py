@@ -16,6 +16,7 @@ OURS: Final = frozenset(
         names.CONTAINER_SCALER,
         names.CONTAINER_PREWARM,
         names.CONTAINER_WAIT_FOR_PREWARM,
+        names.CONTAINER_ADAPTERS,
         names.CONTAINER_INSTALL_EXIT,
         names.CONTAINER_FETCH_OCI_MANIFEST,
         names.CONTAINER_PULL_PROGRESS,

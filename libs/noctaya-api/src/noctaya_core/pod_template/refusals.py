@@ -46,6 +46,7 @@ _PORTS: Final[Mapping[str, tuple[int | str, ...]]] = {
 }
 OWN_INIT_CONTAINERS: Final = (
     names.CONTAINER_WAIT_FOR_PREWARM,
+    names.CONTAINER_ADAPTERS,
     names.CONTAINER_HUB_TRUST,
     names.CONTAINER_REGISTRY_AUTH,
     names.CONTAINER_FETCH_OCI_MANIFEST,

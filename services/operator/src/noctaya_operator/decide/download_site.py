@@ -24,7 +24,7 @@ from noctaya_operator.plan.prewarm import DownloadSite
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.backend import render_backend
 from noctaya_operator.render.pod_templates import with_pod_templates
-from noctaya_operator.render.prewarm import INSTANCE_TYPE, render_prewarm_job
+from noctaya_operator.render.prewarm import INSTANCE_TYPE, job_template, pod_at_cache
 
 MAX_NODES: Final = 100
 """Nodes that a Job names. Each one is a term of its affinity."""
@@ -47,15 +47,28 @@ def needs_site(plan: ServicePlan) -> bool:
 
     It doesn't if the chart places downloads, nor for claimed devices, which a Node doesn't list.
     """
+    return plan.prewarm is not None and _is_ours_to_place(plan)
+
+
+def adapters_need_site(plan: ServicePlan, claim: Object | None) -> bool:
+    """Say whether the adapters' Job would be the first to tie the claim to a node."""
+    if plan.adapters is None or plan.prewarm is not None or claim is None:
+        return False
+    return not claim["spec"].get("volumeName") and _is_ours_to_place(plan)
+
+
+def _is_ours_to_place(plan: ServicePlan) -> bool:
     placed = any(_PLACEMENT & layer.template.get("spec", {}).keys() for layer in plan.pod_templates.prewarm)
-    return plan.prewarm is not None and _is_local(plan) and not placed and plan.device_claim is None
+    return _is_local(plan) and not placed and plan.device_claim is None
 
 
 def choose_site(plan: ServicePlan, nodes: Sequence[Object], volumes: Sequence[Object]) -> DownloadSite | None:
     """Choose among all nodes, given the cache's volume if it has one. None leaves the Job unrestricted."""
-    if plan.prewarm is None or any(not volume["spec"].get("nodeAffinity") for volume in volumes):
+    if any(not volume["spec"].get("nodeAffinity") for volume in volumes):
         return None
-    job = template_of(with_pod_templates(render_prewarm_job(plan, plan.prewarm), plan.pod_templates))["spec"]
+    pod = pod_at_cache(plan) | {"containers": [{"name": names.CONTAINER_PREWARM}]}
+    download = {"metadata": {}, "spec": {"template": job_template(plan, pod)}}
+    job = template_of(with_pod_templates(download, plan.pod_templates))["spec"]
     resources, devices = _engine_resources(plan), engine_devices(plan)
     needs = _engine_needs(plan)
     if not needs.amounts or job.get("nodeName"):

@@ -81,6 +81,7 @@ def leftovers(service: Object, hpa: Object | None, pods: Iterable[Object]) -> It
         names.image_pull_job_name(name),
         names.source_check_job_name(name),
         names.repair_job_name(name),
+        names.adapter_job_name(name),
     }
     for pod in pods:
         if labels_of(pod).get(_JOB_NAME) in jobs and finished(pod) and is_orphan_of(pod, service):

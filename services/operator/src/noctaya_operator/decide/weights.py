@@ -213,19 +213,19 @@ def is_cache_lost(plan: ServicePlan, facts: WeightsFacts) -> bool:
         return bool(facts.pods) and (plan.consent.new_claim or cache.replace)
     # A download may rent a node, so a cache that was lost with its node is filled on demand.
     is_wanted = facts.busy or not cache.replace_stranded
-    return is_wanted and _claim_lost_at(facts.claim, facts.job) is not None
+    return is_wanted and claim_lost_at(facts.claim, facts.job) is not None
 
 
 def owner_delay(snapshot: Snapshot) -> float | None:
     """Count what is left of `OWNER_DELAY`. Only an update policy keeps the commit, so only it has to wait."""
-    lost = _claim_lost_at(snapshot.objects.get(snapshot.plan.names.cache_claim), snapshot.job)
+    lost = claim_lost_at(snapshot.objects.get(snapshot.plan.names.cache_claim), snapshot.job)
     if snapshot.update is None or lost is None:
         return None
     left = OWNER_DELAY - (snapshot.now - lost).total_seconds()
     return left if left > 0 else None
 
 
-def _claim_lost_at(claim: Object | None, job: Object | None) -> datetime | None:
+def claim_lost_at(claim: Object | None, job: Object | None) -> datetime | None:
     """Find when the claim that a Job has filled was deleted or replaced; None if it is still there."""
     done = completion_time(job)
     if claim is None or done is None or only_resolves(job or {}):

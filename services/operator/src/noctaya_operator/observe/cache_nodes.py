@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from noctaya_operator.decide.download_site import (
+    adapters_need_site,
     choose_site,
     engine_devices,
     needs_site,
@@ -67,6 +68,10 @@ class CacheNodes:
             site = await self._site(replace(snapshot, plan=wanted), claim, waits=False)
             update = replace(snapshot.update, wanted_plan=replace(wanted, download_site=site))
             snapshot = replace(snapshot, update=update)
+        newest = downloading_plan(snapshot) or plan
+        if adapters_need_site(newest, backend.claim) and not node_of(backend.pods):
+            site = await self._site(replace(snapshot, plan=newest), backend.claim, waits=False)
+            snapshot = replace(snapshot, adapter_site=site)
         if claim and not backend.serving and (download_waits or _unschedulable(backend.pods)):
             stranded = await self._stranded(snapshot, claim)
             snapshot = _again_in(replace(snapshot, stranded_cache=stranded), RECHECK)

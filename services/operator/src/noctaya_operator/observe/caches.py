@@ -45,7 +45,7 @@ BY_SHARED_DEVICE: Final = "shared-device"
 WRITTEN: Final = (DEPLOYMENTS, SERVICES, PVCS, JOBS, PDBS, SCALED_OBJECTS, NETWORK_POLICIES)
 """Kinds that the operator writes and watches. Secrets are written too, but never listed or watched."""
 SHARED: Final = (CONFIGMAPS,)
-"""Further written kinds, which only LLMGateways and services with standby have."""
+"""Further written kinds, which only LLMGateways and services with standby or adapters have."""
 
 REMOVAL_MAX_AGE: Final = timedelta(minutes=5)
 

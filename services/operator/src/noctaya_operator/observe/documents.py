@@ -30,7 +30,7 @@ from noctaya_operator.render.shards import (
     shard_of,
     with_changes,
 )
-from noctaya_operator.report.model_names import EMPTY_SHARD, NameClaims, ShardSummary, summarize
+from noctaya_operator.report.model_names import EMPTY_SHARD, NameClaims, Rival, ShardSummary, summarize
 
 DELIVERY_TIMEOUT: Final = 60.0
 """Seconds after which documents count as delivered to a Pod that can't be asked; no kubelet needs longer."""
@@ -164,8 +164,8 @@ class Documents:
         self._claims = NameClaims()
         self._dependents: dict[str, set[str]] = {}
         """The services that have asked whether their fallback is served, by the fallback's name."""
-        self._borrowers: dict[str, dict[str, bool]] = {}
-        """The names that each service has asked about, and whether another service had them."""
+        self._borrowers: dict[str, dict[str, Rival | None]] = {}
+        """The names that each service has asked about, and which other service had them."""
         self.outdated: set[str] = set()
         """Services to queue, because their fallback, or another owner of a name, has come or gone."""
         self.delivery = Delivery()
@@ -197,14 +197,14 @@ class Documents:
         self._dependents.setdefault(fallback, set()).add(of)
         return bool(self.files(fallback) or self.files(fallback + REMOTE)) and not fallback.endswith(REMOTE)
 
-    def taken_names(self, names: Iterable[str], *, by_others_than: str) -> set[str]:
+    def taken_names(self, names: Iterable[str], *, by_others_than: str) -> dict[str, Rival]:
         """Select the names that other services have. When that changes, the asking service is outdated."""
         answers = self._borrowers[by_others_than] = self._are_taken(names, by_others_than)
-        return {name for name, is_taken in answers.items() if is_taken}
+        return {name: rival for name, rival in answers.items() if rival}
 
-    def _are_taken(self, names: Iterable[str], asker: str) -> dict[str, bool]:
+    def _are_taken(self, names: Iterable[str], asker: str) -> dict[str, Rival | None]:
         self.summaries()
-        return {name: bool(self._claims.claimants(name) - {asker}) for name in names}
+        return {name: self._claims.rival(name, of=asker) for name in names}
 
     def _outdate_borrowers(self) -> None:
         for service, answers in list(self._borrowers.items()):

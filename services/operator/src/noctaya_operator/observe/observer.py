@@ -51,6 +51,7 @@ from noctaya_operator.observe.stops import Stops
 from noctaya_operator.observe.trials import Trials
 from noctaya_operator.observe.update_fits import UpdateFits
 from noctaya_operator.ownership import service_of_weights
+from noctaya_operator.plan.adapter_record import stored_record
 from noctaya_operator.plan.download import JobState, Report, job_state
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -99,15 +100,24 @@ class Observer:
         refs, pods = ObjectNames(service=key.name, namespace=key.namespace), self.caches.of_service(PODS, key)
         job, backend = self.live.cached(refs.prewarm_job), self.live.cached(refs.backend)
         second = self.live.cached(refs.spare_job)
+        adapters = stored_record(self.live.cached(refs.adapter_record))
         choice = self.planner.plan(
-            service, status, job=job, second_job=second, backend=backend, pods=pods, now=now
+            service,
+            status,
+            job=job,
+            second_job=second,
+            backend=backend,
+            pods=pods,
+            now=now,
+            adapters=adapters,
         )
         update = choice.update
         if isinstance(choice.plan, PlanError):
             raise UpdateRefused(choice.plan, update) if update else choice.plan
         status = without_failed_update(status, update.status if update else None)
         snapshot = self._snapshot(Snapshot, service, choice.plan, status, now)
-        membership = self.gateways.with_taken_names(snapshot.membership, key, changing_names(update))
+        claimed = changing_names(update) | {variant.name for variant in choice.plan.service.spec.variants}
+        membership = self.gateways.with_taken_names(snapshot.membership, key, claimed)
         snapshot = with_jobs(replace(snapshot, update=update, membership=membership))
         return replace(snapshot, abandoned=abandoned_pods(snapshot))
 

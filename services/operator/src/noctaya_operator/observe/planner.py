@@ -18,6 +18,7 @@ from noctaya_operator.decide.update.jobs import with_own_job
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.kube.objects import Key, Object, key_of, metadata_of
 from noctaya_operator.observe.catalogs import RuntimeCatalog
+from noctaya_operator.plan.adapter_record import NO_RECORD, AdapterRecord
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.error import PlanError, explain
 from noctaya_operator.plan.frontend import override_of
@@ -34,6 +35,7 @@ class _Planned(NamedTuple):
     manifest: Object
     service: LLMService
     precedent: Precedent
+    adapters: AdapterRecord
     plan: ServicePlan
 
 
@@ -56,6 +58,7 @@ class Planner:
         backend: Object | None,
         pods: Sequence[Object],
         now: datetime,
+        adapters: AdapterRecord = NO_RECORD,
     ) -> Choice:
         """Plan the revision that is to run. Raises PlanError when the spec can't be read."""
         manifest = {**service, "metadata": {**metadata_of(service), "resourceVersion": None}, "status": None}
@@ -74,14 +77,20 @@ class Planner:
             def plan_with(own: Object | None) -> ServicePlan:
                 precedent = precedent_of(former, good, own)
                 return plan_service(
-                    former, runtimes=[runtime], defaults=self.defaults, precedent=precedent, override=override
+                    former,
+                    runtimes=[runtime],
+                    defaults=self.defaults,
+                    precedent=precedent,
+                    override=override,
+                    adapter_record=adapters,
+                    remembered_launch=good.inputs.adapters,
                 )
 
             return with_own_job(plan_with, usual=job, second=second_job)
 
         def plan_spec(own: Object | None) -> ServicePlan:
             precedent = precedent_of(parsed, record_of(status.update), own)
-            return self._plan_spec(manifest, parsed, precedent, override)
+            return self._plan_spec(manifest, parsed, precedent, override, adapters)
 
         planned: ServicePlan | PlanError
         try:
@@ -99,10 +108,16 @@ class Planner:
         )
 
     def _plan_spec(
-        self, manifest: Object, parsed: LLMService, precedent: Precedent, override: Override
+        self,
+        manifest: Object,
+        parsed: LLMService,
+        precedent: Precedent,
+        override: Override,
+        adapters: AdapterRecord,
     ) -> ServicePlan:
         last = self._planned.get(key_of(manifest))
-        if last and (last.manifest, last.precedent, last.plan.override) == (manifest, precedent, override):
+        arguments = (manifest, precedent, override, adapters)
+        if last and (last.manifest, last.precedent, last.plan.override, last.adapters) == arguments:
             return last.plan
         pinned = parsed.spec.runtime.name
         if pinned and (why := self._runtimes.broken.get(pinned)):
@@ -113,8 +128,9 @@ class Planner:
             defaults=self.defaults,
             precedent=precedent,
             override=override,
+            adapter_record=adapters,
         )
-        self._planned[key_of(manifest)] = _Planned(manifest, parsed, precedent, plan)
+        self._planned[key_of(manifest)] = _Planned(manifest, parsed, precedent, adapters, plan)
         if len(self._planned) > MAX_PLANS:
             del self._planned[next(iter(self._planned))]
         return plan

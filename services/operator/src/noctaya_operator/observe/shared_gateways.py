@@ -106,9 +106,9 @@ class SharedGateways:
         if member.gateway is None or not wanted:
             return member
         documents = self.documents(Key(service.namespace, member.gateway.name))
-        taken = documents.taken_names(wanted, by_others_than=service.name)
-        taken |= {name for name in wanted if spellings(name) & member.gateway.spec.aliases.keys()}
-        return replace(member, taken_names=frozenset(taken))
+        rivals = documents.taken_names(wanted, by_others_than=service.name)
+        aliases = {name for name in wanted if spellings(name) & member.gateway.spec.aliases.keys()}
+        return replace(member, taken_names=frozenset({*rivals, *aliases}), rivals=rivals)
 
     def track(self, service: Key, gateway: str, *, servable: bool, awaits_delivery: bool) -> None:
         """Remember since when a gateway can serve a service, and whether a delivery has to queue it."""

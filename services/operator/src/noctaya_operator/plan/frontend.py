@@ -11,6 +11,7 @@ windows that keep replicas. It cannot hold a service at zero, so asleep windows 
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -18,6 +19,7 @@ from typing import Final, NamedTuple
 
 from noctaya_api.conditions import StepReason
 from noctaya_api.keep import KeepError, keep_of
+from noctaya_api.messages.variants import VariantTable
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, Scaling
 from noctaya_core.engine.described import description_environment
@@ -37,6 +39,8 @@ from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.keys import ClientKeys
 from noctaya_operator.plan.move import UNPLACED, Placement, Way
 
+WITHOUT_VARIANTS: Final = re.compile(r":v?0\.([0-9]|10)\.[0-9]")
+"""The tag of a gateway image that would let the base answer under a variant's name."""
 MAX_LIST_BYTES: Final = 128 * 1024
 """Linux starts no process with a longer variable, and a longer document could fill the ConfigMap that it
 shares with other services."""
@@ -115,6 +119,8 @@ class FrontendPlan:
     """Who serves the clients; a gateway of the service's own unless an LLMGateway selects it."""
     initial_engine: EngineInterface | None = None
     """What an own gateway starts with, if it learns of `engine` from an annotation."""
+    variants: VariantTable | None = None
+    """Set by the pass, which knows the replicas. None for a service without variants."""
 
     @property
     def endpoint(self) -> Endpoint:

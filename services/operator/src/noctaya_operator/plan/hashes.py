@@ -35,5 +35,10 @@ def data_hash(**identity: str) -> str:
     return f"{DATA_PREFIX}{_sha256(go_json(dict(sorted(identity.items()))))}"
 
 
+def short_hash(value: object) -> str:
+    """Hash a JSON value to the length of a revision."""
+    return _sha256(json.dumps(value, sort_keys=True))[:10]
+
+
 def _sha256(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()

@@ -22,6 +22,7 @@ from noctaya_api.v1alpha1.llmservice_scaling import (
     SecretKeyRef,
 )
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule
+from noctaya_api.v1alpha1.llmservice_variants import Variant
 from noctaya_core.gateway_environment import document_settings
 from noctaya_core.manifests.preflight import secret_reference_problem
 from noctaya_core.manifests.readable import mapping, readable
@@ -78,6 +79,7 @@ def plan_refused(
         "endpoint": _endpoint(spec.get("endpoint"), former_engine_key),
         "scaling": _scaling(mapping(spec.get("scaling")), objects.get(own.scaled_object) or {}),
         "common_metadata": readable(CommonMetadata, mapping(spec.get("commonMetadata"))),
+        "variants": list(_variants(spec.get("variants"))),
         "image_pull_secrets": list(readable(_PullSecrets, spec).image_pull_secrets),
     }
     # Without the engine's fields, which may be what is wrong. The frontend reads none of them.
@@ -110,6 +112,12 @@ def initial_engine(service: str, gateway: Object) -> EngineInterface | None:
 
 class _PullSecrets(KubeModel):
     image_pull_secrets: tuple[LocalObjectReference, ...] = ()
+
+
+def _variants(given: object) -> Iterator[Variant]:
+    for entry in given if isinstance(given, list) else ():
+        with suppress(ValidationError):
+            yield Variant.model_validate(entry)
 
 
 def _endpoint(given: object, former_engine_key: SecretKeyRef | None) -> Endpoint:

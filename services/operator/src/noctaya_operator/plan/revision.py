@@ -7,7 +7,6 @@ any other, with today's keys, limits and images of the operator.
 from __future__ import annotations
 
 import base64
-import hashlib
 import json
 import zlib
 from dataclasses import dataclass, replace
@@ -28,6 +27,7 @@ from noctaya_core.manifests.readable import mapping
 from pydantic import Field
 
 from noctaya_operator.kube.objects import Object, annotations_of
+from noctaya_operator.plan.hashes import short_hash
 from noctaya_operator.plan.prewarm import Precedent, is_per_replica
 from noctaya_operator.plan.service import ServicePlan
 
@@ -53,6 +53,8 @@ class Inputs(KubeModel):
     runtime_name: str
     runtime: InferenceRuntimeSpec | None = None
     """None if the service asks for a runtime that doesn't exist."""
+    adapters: str = Field(default="", exclude_if=lambda value: not value)
+    """Names the launch in the record of adapters, which would be too large to repeat here."""
 
     @property
     def revision(self) -> str:
@@ -180,7 +182,7 @@ def has_update_policy(service: Object) -> bool:
     return mapping(service.get("spec")).get("updatePolicy") in (UpdatePolicy.ROLLBACK, UpdatePolicy.VERIFY)
 
 
-def inputs_of(service: LLMService, runtime: InferenceRuntime | None) -> Inputs:
+def inputs_of(service: LLMService, runtime: InferenceRuntime | None, adapters: str = "") -> Inputs:
     """Pick the inputs from a service and the runtime that it selects."""
     spec = service.spec
     return Inputs(
@@ -192,6 +194,7 @@ def inputs_of(service: LLMService, runtime: InferenceRuntime | None) -> Inputs:
         pod_template=spec.pod_template,
         runtime_name=runtime.name if runtime else spec.runtime.name or "",
         runtime=runtime.spec if runtime else None,
+        adapters=adapters,
     )
 
 
@@ -241,8 +244,3 @@ def _decode(text: str) -> Record | None:
         return Record.model_validate(json.loads(zlib.decompress(base64.b64decode(text))))
     except (ValueError, zlib.error):
         return None
-
-
-def short_hash(value: object) -> str:
-    """Hash a JSON value to the length of a revision."""
-    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:10]

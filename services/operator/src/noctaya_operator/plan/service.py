@@ -29,12 +29,15 @@ from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.accelerators import DeviceClaim, check_vendor, plan_device_claim, plan_devices
+from noctaya_operator.plan.adapter_record import NO_RECORD, AdapterRecord
+from noctaya_operator.plan.adapters import AdapterPlan, plan_adapters, shared_cache
 from noctaya_operator.plan.allowed_metadata import with_allowed_metadata
 from noctaya_operator.plan.cache import Cache, Consent, check_strategy, plan_cache
 from noctaya_operator.plan.error import MAX_PROBLEMS, PlanError
 from noctaya_operator.plan.frontend import (
     MAX_LIST_BYTES,
     NO_OVERRIDE,
+    WITHOUT_VARIANTS,
     EngineInterface,
     FrontendPlan,
     Obsolete,
@@ -77,6 +80,17 @@ class ServicePlan(FrontendPlan):
     """Set by the observer, which knows the nodes. None leaves the download to the runtime's placement."""
     avoided_node: str = ""
     """Set by a repair: the node on which the engine has failed to start."""
+    adapters: AdapterPlan | None = None
+
+    @property
+    def launch_id(self) -> str:
+        """Identifies the adapters that replicas start with; empty for none."""
+        return self.adapters.launch.id if self.adapters and self.adapters.launch else ""
+
+    @property
+    def awaits_adapters(self) -> bool:
+        """Whether an adapter's first check may still change that."""
+        return self.adapters is not None and not self.adapters.is_settled
 
     @property
     def kept_on_one_node(self) -> bool:
@@ -138,6 +152,7 @@ class ServicePlan(FrontendPlan):
     def _engine_objects(self) -> dict[ObjectRef, StepReason]:
         names, own_claim = self.names, self.cache is not None and self.cache.access_mode is not None
         objects = (
+            (names.adapter_record, StepReason.APPLY_ADAPTERS, self.adapters is not None),
             (names.cache_claim, StepReason.APPLY_CACHE_PVC, own_claim),
             (names.prewarm_job, StepReason.APPLY_PREWARM_JOB, self.prewarm is not None),
             (names.backend, StepReason.APPLY_DEPLOYMENT, True),
@@ -150,6 +165,8 @@ class ServicePlan(FrontendPlan):
     def obsolete(self) -> Iterator[Obsolete]:
         """Also a prewarm Job. Never the cache claim: weights are data, and go only with the service."""
         yield from super().obsolete()
+        if self.adapters is None:
+            yield Obsolete(self.names.adapter_record, StepReason.APPLY_ADAPTERS)
         if self.prewarm is None:
             yield Obsolete(self.names.prewarm_job, StepReason.DELETE_PREWARM_JOB)
 
@@ -161,6 +178,8 @@ def plan_service(
     defaults: Defaults,
     precedent: Precedent = NO_PRECEDENT,
     override: Override = NO_OVERRIDE,
+    adapter_record: AdapterRecord = NO_RECORD,
+    remembered_launch: str | None = None,
 ) -> ServicePlan:
     """The plan of one service. Raises PlanError with the step that refuses and what to change."""
     service = with_allowed_metadata(service, defaults.allowed_metadata_keys)
@@ -180,6 +199,7 @@ def plan_service(
         _not_blank("aggregate scaler", defaults.images.aggregate_scaler, StepReason.GATEWAY_CONFIG)
     if problems := key_problems(service):
         raise PlanError(StepReason.GATEWAY_CONFIG, problems)
+    _check_variants(service, defaults.images.gateway)
     way = way_of(service, source, precedent)
     reads = engine_reads(way, required=is_required(service, source), precedent=precedent)
     storage = cluster_storage(service, runtime, source, use_prewarmed=reads)
@@ -204,6 +224,18 @@ def plan_service(
     except PodTemplateError as error:
         raise PlanError(StepReason.POD_TEMPLATE, str(error)) from error
     _check_standby(service, runtime)
+    adapters = plan_adapters(
+        service,
+        runtime.spec.family,
+        serving.adapter_support,
+        cache=shared_cache(cache, source, is_prewarmed=reads),
+        record=adapter_record,
+        remembered=remembered_launch,
+    )
+    if adapters is not None:
+        serving = plan_engine(
+            service, runtime, source, storage, ipv6=defaults.ipv6, adapters=adapters.for_engine
+        )
     own_names = ObjectNames(service=service.name, namespace=service.namespace)
     return ServicePlan(
         service=service,
@@ -219,6 +251,7 @@ def plan_service(
         cache=cache,
         consent=Consent.of(service),
         prewarm=prewarm,
+        adapters=adapters,
         override=override,
         engine=EngineInterface.planned(own_names, runtime, serving, service),
         keys=keys_in_force(service),
@@ -251,6 +284,11 @@ def _check_lists(service: LLMService, runtime: InferenceRuntime, serving: Engine
     for name, texts in lists.items():
         if too_long(texts):
             raise PlanError(StepReason.GATEWAY_CONFIG, f"{name} take more than {MAX_LIST_BYTES // 1024} KiB")
+
+
+def _check_variants(service: LLMService, image: str) -> None:
+    if service.spec.variants and WITHOUT_VARIANTS.search(image):
+        raise PlanError(StepReason.GATEWAY_CONFIG, f"variants need a gateway of 0.11 or later, not {image}")
 
 
 def _check_standby(service: LLMService, runtime: InferenceRuntime) -> None:

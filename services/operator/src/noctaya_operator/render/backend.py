@@ -32,6 +32,7 @@ from noctaya_operator.plan.hashes import spec_hash
 from noctaya_operator.plan.prewarm import Prewarm, Way, mentions
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
+from noctaya_operator.render.adapters import with_adapters
 from noctaya_operator.render.engine_trust import with_hub_trust
 from noctaya_operator.render.metadata import backend_selector, manifest, service_port
 from noctaya_operator.render.pod_parts import (
@@ -86,10 +87,11 @@ _INTERRUPT: Final = "[ $left -eq 0 ] || kill -INT 1 || :\n"
 
 def render_backend(plan: ServicePlan) -> Object:
     """The backend's Deployment, without replicas. `decide.rollout` may change its strategy."""
-    selector, pod, standby = backend_selector(plan), _pod(plan), plan.serving.standby
+    selector, pod, standby = backend_selector(plan), with_adapters(_pod(plan), plan), plan.serving.standby
     labels = {**selector, names.LABEL_RUNTIME: plan.runtime.name}
     claimed = {names.ANNOTATION_ACCELERATOR: plan.device_claim.device_class} if plan.device_claim else {}
-    metadata = non_empty(labels=labels, annotations=queue_annotations(plan) | claimed)
+    launched = {names.ANNOTATION_ADAPTERS: plan.launch_id} if plan.launch_id else {}
+    metadata = non_empty(labels=labels, annotations=queue_annotations(plan) | claimed | launched)
     if standby is not None:
         metadata["labels"], pod = labels | STANDBY_LABELS, supervised_pod(pod, plan, standby)
     if plan.replicas_download:
@@ -163,7 +165,7 @@ def _pod(plan: ServicePlan) -> Object:
         context = security.SHARED_GROUP | context
     pod: Object = {**security.NOTHING_INJECTED, "securityContext": context}
     waits = plan.prewarm is not None and plan.prewarm.waited_for
-    pod |= placement(plan, has_our_image=waits)
+    pod |= placement(plan, has_our_image=waits or bool(plan.launch_id))
     if (claim := plan.device_claim) is not None:
         pod["resourceClaims"] = [{"name": CLAIM_NAME, "resourceClaimTemplateName": claim.template.key.name}]
         pod |= non_empty(tolerations=[*pod.get("tolerations", ()), *device_tolerations(plan.runtime)])

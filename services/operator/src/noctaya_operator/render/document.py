@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from noctaya_api import names
 from noctaya_api.aliases import Targets, alias_fields, parse_aliases
+from noctaya_api.messages.variants import DOCUMENT_FIELD
 from noctaya_api.v1alpha1 import LLMGateway, LLMService
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint
 from noctaya_core.engine.described import with_idle_time
@@ -137,6 +138,8 @@ def _document(plan: FrontendPlan, gateway: LLMGateway, addresses: Iterable[str])
     }
     if plan.engine.aliases:
         document["aliases"] = sorted({*document.get("aliases", ()), *plan.engine.aliases})
+    if plan.variants is not None:
+        document[DOCUMENT_FIELD] = plan.variants.document()
     env, _ = gateway_settings(plan, frontend_of(plan))
     settings = {
         **{variable: value for variable, value in env.items() if isinstance(value, str)},

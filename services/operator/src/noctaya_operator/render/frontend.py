@@ -313,9 +313,11 @@ def trace_headers(defaults: Defaults) -> Iterator[Mounted]:
         yield Mounted(volume, names.TRACES_DIR, {names.ENV_TRACES_HEADERS_FILE: names.TRACES_HEADERS_KEY})
 
 
-def notices(*, with_engine: bool = False) -> Mounted:
+def notices(*, with_engine: bool = False, with_variants: bool = False) -> Mounted:
     """The annotations by which the operator notifies a gateway Pod, as files."""
-    wanted = (*_NOTICES, *_UPDATE_NOTICES) if with_engine else _NOTICES
+    wanted = [*_NOTICES, *_UPDATE_NOTICES] if with_engine else [*_NOTICES]
+    if with_variants:
+        wanted.append((names.ANNOTATION_VARIANTS, "variants", names.ENV_VARIANTS_FILE))
     items = [
         {"path": file, "fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.annotations['{annotation}']"}}
         for annotation, file, _ in wanted

@@ -80,6 +80,9 @@ def render_gateway(plan: FrontendPlan, frontend: Frontend, *, stop_old_pods: boo
         deployment["metadata"]["annotations"] = {names.ANNOTATION_INHERITED_KEYS: record}
     if plan.engine.supervised:
         deployment["spec"]["template"]["metadata"]["labels"] |= STANDBY_LABELS
+    if plan.variants is not None:
+        annotations = deployment["spec"]["template"]["metadata"].setdefault("annotations", {})
+        annotations[names.ANNOTATION_READS_VARIANTS] = "true"
     if stop_old_pods:
         deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] = "100%"
     return deployment
@@ -155,7 +158,7 @@ def _backlog_timeout(plan: FrontendPlan) -> int:
 
 def _mounted(plan: FrontendPlan) -> Iterator[Mounted]:
     endpoint = plan.endpoint
-    yield notices(with_engine=plan.initial_engine is not None)
+    yield notices(with_engine=plan.initial_engine is not None, with_variants=plan.variants is not None)
     if (clients := endpoint.authentication) is not None:
         yield api_key(
             CLIENT_KEYS_VOLUME,
@@ -183,6 +186,10 @@ def render_engine_policy(plan: FrontendPlan, frontend: Frontend) -> Object:
     if isinstance(plan, ServicePlan) and plan.replicas_download:
         # The operator reads a download's progress, which is as open as the prewarm Job's.
         ingress.append({"ports": [{"port": names.REPLICA_DOWNLOAD_PORT, "protocol": "TCP"}]})
+    if any(variant.adapter for variant in plan.service.spec.variants) and not plan.engine.supervised:
+        # A first adapter makes `noctaya deploy` isolate the engine, which must not end its monitoring.
+        monitoring = {"matchLabels": {names.LABEL_MONITORING_ACCESS: "true"}}
+        ingress.append({"from": [{"namespaceSelector": monitoring}]})
     spec = {
         "podSelector": {"matchLabels": backend_selector(plan)},
         "policyTypes": ["Ingress"],

@@ -15,6 +15,7 @@ from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.autoscaling import Autoscaling, usual_autoscaling
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.render.adapters import render_adapter_record
 from noctaya_operator.render.autoscaling import render_scaled_object
 from noctaya_operator.render.backend import (
     off_node,
@@ -129,6 +130,8 @@ def _engine_objects(plan: ServicePlan, *, prune: bool) -> dict[ObjectRef, Object
     }
     if plan.cache is not None and plan.cache.access_mode is not None:
         objects[names.cache_claim] = render_claim(plan, plan.cache)
+    if plan.adapters is not None:
+        objects[names.adapter_record] = render_adapter_record(plan, plan.adapters)
     if plan.device_claim is not None:
         objects[plan.device_claim.template] = render_claim_template(plan, plan.device_claim)
     if plan.prewarm is not None:

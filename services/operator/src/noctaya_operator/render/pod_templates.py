@@ -15,6 +15,7 @@ from noctaya_operator.defaults import PodTemplates
 from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.kube.pods import devices_of
 from noctaya_operator.plan.prewarm import has_download, only_resolves
+from noctaya_operator.render.adapters import fetches_adapters
 from noctaya_operator.render.agent_containers import reaches_hub
 from noctaya_operator.render.backend import REPLACE
 from noctaya_operator.render.limits import within_limits
@@ -58,7 +59,9 @@ def _with_layers(obj: Object, templates: PodTemplates) -> Object:
                 inherited = list(map(_on_any_node, inherited))
             return _merged(_merged(obj, templates.prewarm), inherited)
     if has_download(obj):
-        obj = _merged(obj, _for_sidecar(templates))
+        obj = _merged(obj, _for_sidecar(templates, names.CONTAINER_PREWARM))
+    if fetches_adapters(obj):
+        obj = _merged(obj, _for_sidecar(templates, names.CONTAINER_ADAPTERS))
     return _engine(obj, templates.engine) if templates.engine else obj
 
 
@@ -122,7 +125,7 @@ def _on_any_node(layer: Layer) -> Layer:
     return Layer(layer.source, {"spec": pod})
 
 
-def _for_sidecar(templates: PodTemplates) -> list[Layer]:
+def _for_sidecar(templates: PodTemplates, name: str) -> list[Layer]:
     """Give a replica's download what the templates give the Job's container, with the volumes it mounts."""
     inherited = (Layer(layer.source, _for_prewarm(layer.template)) for layer in templates.engine)
     layers = []
@@ -132,7 +135,7 @@ def _for_sidecar(templates: PodTemplates) -> list[Layer]:
         mounted = {mount.get("name") for mount in given.get("volumeMounts", ())}
         volumes = [each for each in template.get("spec", {}).get("volumes") or () if each["name"] in mounted]
         if given:
-            pod = {"initContainers": [{"name": names.CONTAINER_PREWARM, **given}], "volumes": volumes}
+            pod = {"initContainers": [{"name": name, **given}], "volumes": volumes}
             layers.append(Layer(source, {"spec": pod}))
     return layers
 

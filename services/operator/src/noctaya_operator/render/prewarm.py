@@ -180,7 +180,8 @@ def _resolving_pod(plan: ServicePlan, prewarm: Prewarm) -> Object:
     )
 
 
-def _pod(plan: ServicePlan, prewarm: Prewarm, *, prune: bool) -> Object:
+def pod_at_cache(plan: ServicePlan) -> Object:
+    """Render the user and the placement of a Pod that writes to the cache."""
     engine, on_host = plan.runtime.spec.pod_security, plan.cache is not None and plan.cache.host_path
     pod: Object = {
         "restartPolicy": "OnFailure",
@@ -199,6 +200,11 @@ def _pod(plan: ServicePlan, prewarm: Prewarm, *, prune: bool) -> Object:
         pod["affinity"] = pod.get("affinity", {}) | _on_instance_types(site.instance_types)
     elif site is None and (preference := _near_accelerators(plan)):
         pod["affinity"] = pod.get("affinity", {}) | preference
+    return pod
+
+
+def _pod(plan: ServicePlan, prewarm: Prewarm, *, prune: bool) -> Object:
+    pod = pod_at_cache(plan)
     volumes = [cache_volume(plan.cache)] if plan.cache is not None else []
     volumes.append({"name": SCRATCH, "emptyDir": {}})
     if prewarm.staged:
@@ -206,15 +212,22 @@ def _pod(plan: ServicePlan, prewarm: Prewarm, *, prune: bool) -> Object:
         pod["initContainers"] = pull_containers(plan, prewarm.secret)
         volumes.append(staging_volume(plan))
     volumes += secret_volumes(prewarm)
-    container = agent(plan, prewarm, prune=prune)
-    if site is not None and site.reserve:
-        # GKE Autopilot refuses devices on an init container.
-        compute, devices = _split_devices(site.reserve)
-        pod["initContainers"] = [_reserve(plan, compute), *pod.get("initContainers", ())]
-        container["resources"] = {
-            field: amounts | devices.get(field, {}) for field, amounts in container["resources"].items()
-        }
-    return pod | {"containers": [container], "volumes": volumes}
+    return with_reserve(pod | {"containers": [agent(plan, prewarm, prune=prune)], "volumes": volumes}, plan)
+
+
+def with_reserve(pod: Object, plan: ServicePlan) -> Object:
+    """Let a Pod ask for the engine's resources, if only they lead it to a node that suits the engine."""
+    site = plan.download_site
+    if site is None or not site.reserve:
+        return pod
+    # GKE Autopilot refuses devices on an init container.
+    compute, devices = _split_devices(site.reserve)
+    (container,) = pod["containers"]
+    resources = {field: amounts | devices.get(field, {}) for field, amounts in container["resources"].items()}
+    return pod | {
+        "initContainers": [_reserve(plan, compute), *pod.get("initContainers", ())],
+        "containers": [container | {"resources": resources}],
+    }
 
 
 def _split_devices(resources: Object) -> tuple[Object, Object]:

@@ -70,6 +70,8 @@ def decide_document(snapshot: FrontendSnapshot, notices: Notices) -> DocumentUpd
     urgent: tuple[str, ...] = (*shards.URGENT, shards.PREWARMING) if in_turn else shards.URGENT
     if notices.awaits_update:
         urgent = (*shards.URGENT, shards.PREWARMING, shards.DOCUMENT)
+    if plan.variants is not None:
+        urgent = (*urgent, shards.DOCUMENT)  # requests wait for an adapter's folder
     changed = any(files.get(ending) != member.files.get(ending) for ending in urgent)
     return DocumentUpdate(
         gateway=Key(plan.names.namespace, placement.gateway.name),

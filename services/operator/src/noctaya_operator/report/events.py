@@ -27,6 +27,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
     TurnState,
 )
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
+from noctaya_api.v1alpha1.llmservice_variants import VariantState
 
 from noctaya_operator.judge.activation_record import finished_activations
 from noctaya_operator.judge.conditions import failure_of
@@ -57,6 +58,7 @@ def events_of(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
     yield from _verification(old, new)
     yield from _repairs(old, new)
     yield from _other_weights(old, new)
+    yield from _variants(old, new)
     yield from _keeping(old, new)
     for change, note in _schedule_changes(old, new):
         yield Event("Normal", change, EventAction.FOLLOW_SCHEDULE, note)
@@ -120,6 +122,24 @@ def _other_weights(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Eve
     if before and after and before != after:
         note = f"the weights of {new.model.uri} are now those of revision {after}, and no longer of {before}"
         yield Event("Warning", EventReason.WEIGHTS_CHANGED, EventAction.REPAIR, note)
+
+
+def _variants(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
+    """Yield one Event for all variants that have turned Ready, and one for all that have failed."""
+    before = {each.name: (each.state, each.digest) for each in old.variants}
+    changed = [each for each in new.variants if before.get(each.name) != (each.state, each.digest)]
+    kinds = (
+        (VariantState.READY, "Normal", EventReason.VARIANT_READY),
+        (VariantState.FAILED, "Warning", EventReason.VARIANT_FAILED),
+    )
+    for state, severity, reason in kinds:
+        if found := [each for each in changed if each.state is state]:
+            first, *others = found
+            note = f"the variant {first.name} is {state}"
+            note += f": {first.message}" if first.message else ""
+            note += f"; version {first.digest} answers" if first.digest else ""
+            note += f" (and {len(others)} more; see status.variants)" if others else ""
+            yield Event(severity, reason, EventAction.OBSERVE_VARIANTS, note)
 
 
 def _standby_failures(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:

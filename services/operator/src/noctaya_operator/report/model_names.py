@@ -9,12 +9,15 @@ from heapq import nsmallest
 from typing import Final
 
 from noctaya_api.aliases import MAX_NAME_LENGTH, parse_aliases
+from noctaya_api.messages.variants import DOCUMENT_FIELD
 from noctaya_core.manifests.preflight import secret_reference_problem
 
 from noctaya_operator.render.shards import DOCUMENT, KEYS, REMOTE, services_of
 
 Claimant = tuple[str, tuple[str, ...]]
 """When a service was created, and the names that its engine serves."""
+Rival = tuple[str, str]
+"""When a service was created, and its name."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -89,6 +92,10 @@ class NameClaims:
         """Find the services that have or serve a name."""
         return {service for each in spellings(name) for service in self._claimants.get(each, ())}
 
+    def rival(self, name: str, *, of: str) -> Rival | None:
+        """Find the oldest other service that claims a name."""
+        return min(map(self._age, self.claimants(name) - {of}), default=None)
+
     def unreachable_names(self, aliases: Mapping[str, object]) -> Mapping[str, str]:
         """Names that lead nowhere or to another service than one may expect, with why."""
         if self._answer is None or self._answer[0] != aliases:
@@ -152,4 +159,5 @@ def _claimant(text: str) -> Claimant | None:
         return None
     # Clients don't reach a remote model by its name at the provider.
     models = () if "remoteUrl" in document else document.get("models", ())
-    return str(document.get("created", "")), tuple(models)
+    variants = (entry["name"] for entry in document.get(DOCUMENT_FIELD, {}).get("variants", ()))
+    return str(document.get("created", "")), (*models, *variants)

@@ -8,6 +8,7 @@
 * The service is asleep.
 * The service yields its accelerators, or waits for some.
 * A new revision is being tried or rolled back, and which revision runs.
+* What answers under the name of each variant.
 * Which replicas get a test request before any client's.
 * The addresses of running and terminating replicas, which DNS shows seconds later.
 
@@ -20,7 +21,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -39,7 +40,7 @@ from noctaya_operator.judge.prewarm import prewarm_failure, size_text
 from noctaya_operator.judge.standby import residents
 from noctaya_operator.judge.state import ServiceState
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
-from noctaya_operator.kube.pods import address_of, ip_of
+from noctaya_operator.kube.pods import address_of, finished, ip_of
 from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.render.document import render_failure
@@ -187,7 +188,18 @@ def annotation_changes(snapshot: FrontendSnapshot, notices: Notices) -> dict[Key
             change[names.ANNOTATION_PREWARMING] = notices.notice
         if change:
             changes[key_of(pod)] = change
+    for key, text in _outdated_tables(snapshot):
+        changes.setdefault(key, {})[names.ANNOTATION_VARIANTS] = text
     return changes
+
+
+def _outdated_tables(snapshot: FrontendSnapshot) -> Iterator[tuple[Key, str]]:
+    """Yield the gateways that lack the table of variants. One that terminates may still hold requests."""
+    readers = [pod for pod in snapshot.pods if names.ANNOTATION_READS_VARIANTS in annotations_of(pod)]
+    text = snapshot.plan.variants.text() if snapshot.plan.variants else "{}"
+    for pod in readers:
+        if not finished(pod) and annotations_of(pod).get(names.ANNOTATION_VARIANTS) != text:
+            yield key_of(pod), text
 
 
 def _addresses(pods: Iterable[Object]) -> str:

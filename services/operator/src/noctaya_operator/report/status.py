@@ -153,6 +153,7 @@ def with_frontend(
         "replicas": state.backend.ready,
         "desired_replicas": (state.backend.desired or None) if plan.scaling.max > 1 else None,
         "standby": state.standby,
+        "variants": list(snapshot.variants),
         "keep": _keep(plan),
         "schedule": plan.override.schedule_status,
         "turn": turn_status(snapshot.turns, snapshot.status),

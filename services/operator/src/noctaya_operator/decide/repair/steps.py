@@ -30,7 +30,8 @@ from noctaya_operator.judge.verdict import Impossible, Waiting
 from noctaya_operator.kube.objects import Object, uid_of
 from noctaya_operator.kube.pods import is_ready, node_of
 from noctaya_operator.plan.download import JobState, job_state, last_report
-from noctaya_operator.plan.revision import inputs_of, short_hash
+from noctaya_operator.plan.hashes import short_hash
+from noctaya_operator.plan.revision import inputs_of
 from noctaya_operator.snapshot import Snapshot, pods_of
 
 AVOID_FOR: Final = 24 * 3600.0

@@ -86,7 +86,7 @@ def way_back(
     spec = service.spec.model_copy(update=of_service)
     former_service = service.model_copy(update={"metadata": metadata, "spec": spec})
     former_runtime = runtime.model_copy(update={"spec": good.runtime.model_copy(update=of_runtime)})
-    former = inputs_of(former_service, former_runtime)
+    former = inputs_of(former_service, former_runtime, good.adapters)
     if (former.revision, former.secret_in_pod) == (wanted.revision, wanted.secret_in_pod):
         is_secret = former.secret_in_pod != good.secret_in_pod
         changed = "model.source.secretRef" if is_secret else "podSecurity or the Pod's metadata"

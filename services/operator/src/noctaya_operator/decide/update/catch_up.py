@@ -20,7 +20,8 @@ from noctaya_operator.decide.update.access import way_back
 from noctaya_operator.decide.update.choice import Choice, choose
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.error import PlanError
-from noctaya_operator.plan.revision import Record, Update, inputs_of, short_hash
+from noctaya_operator.plan.hashes import short_hash
+from noctaya_operator.plan.revision import Record, Update, inputs_of
 from noctaya_operator.plan.service import ServicePlan
 
 
@@ -81,7 +82,7 @@ def _plan_with_missed_change(
         return None
     patched = good.inputs.model_copy(update={"runtime": runtime.spec})
     former, todays = way_back(patched, update.wanted, service, runtime)
-    if good.inputs.revision in {patched.revision, inputs_of(former, todays).revision}:
+    if good.inputs.revision in {patched.revision, inputs_of(former, todays, patched.adapters).revision}:
         return None
     return plan_former(former, todays, good)
 

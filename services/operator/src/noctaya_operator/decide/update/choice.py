@@ -65,7 +65,10 @@ def choose(
 ) -> Choice:
     """Choose for a service with an update policy. `planned` is the plan of its spec, or why there is none."""
     wanted_plan = planned if isinstance(planned, ServicePlan) else None
-    inputs = inputs_of(service, _selected(service, runtimes))
+    good = record_of(stored)
+    former_adapters = good.inputs.adapters if good else ""
+    adapters = wanted_plan.launch_id if wanted_plan else former_adapters
+    inputs = inputs_of(service, _selected(service, runtimes), adapters)
     wanted = Wanted(
         revision=revision or revision_of(inputs, stored),
         attempt=attempt_of(service, is_refused=wanted_plan is None),
@@ -73,7 +76,6 @@ def choose(
         refusal=Failure(planned.reason, planned.message) if isinstance(planned, PlanError) else None,
         may_retry=stored is not None and _is_retry_harmless(stored, wanted_plan, pods),
     )
-    good = record_of(stored)
     if stored is not None and good is None:
         if stored.last_good is not None:
             stored = None  # its record can't be read
@@ -103,7 +105,9 @@ def choose(
             wanted = replace(wanted, obstacle=f"the last good revision is refused now: {error.message}")
 
     if wanted_plan is not None and good_plan is not None:
-        wanted = replace(wanted, downloads=needs_download(wanted_plan, good_plan))
+        wanted = replace(
+            wanted, downloads=needs_download(wanted_plan, good_plan) or wanted_plan.awaits_adapters
+        )
 
     update = Update(
         status=follow_spec(stored, wanted, now),

@@ -140,19 +140,29 @@ def _is_void(job: Object, snapshot: Snapshot) -> bool:
 
 def _download(snapshot: Snapshot, update: Update, wanted: ServicePlan, job: Object | None) -> Staging:
     """Start or judge the download of the wanted weights. Raises PlanError."""
-    if wanted.names == snapshot.plan.names:
-        return Staging(seen=Seen(downloaded=True))  # one Job has the files of both revisions
+    if wanted.prewarm is None or wanted.names == snapshot.plan.names:
+        return _downloaded(snapshot, wanted)  # no second Job is needed
     ref = wanted.names.prewarm_job
     claim = snapshot.objects.get(wanted.names.cache_claim)
     check_ownership(job, snapshot.service, ref=ref)
     if brings(job, wanted) and job_state(job) is JobState.COMPLETE and not wanted.unpinned:
-        return Staging(seen=Seen(downloaded=True))
+        return _downloaded(snapshot, wanted)
     if snapshot.node_lost or deleting(claim or {}):
         return Staging()  # the running revision gets a new volume first
     _check_consent(wanted, snapshot.plan)
     if claim_writes := list(_claim_writes(snapshot, wanted)):
         return Staging(writes=claim_writes, requeue_after=0)
     return _run_job(snapshot, update, wanted, job)
+
+
+def _downloaded(snapshot: Snapshot, wanted: ServicePlan) -> Staging:
+    """End the download, unless adapters are still being checked. Their Job needs the new claim too."""
+    if not wanted.awaits_adapters:
+        return Staging(seen=Seen(downloaded=True))
+    writes = (
+        [] if wanted.names.cache_claim in snapshot.plan.wanted() else list(_claim_writes(snapshot, wanted))
+    )
+    return Staging(writes=writes, seen=Seen(progress="; the adapters are being checked"))
 
 
 def _run_job(snapshot: Snapshot, update: Update, wanted: ServicePlan, job: Object | None) -> Staging:

@@ -1,0 +1,300 @@
+"""Brings the record of a service's adapters up to date, and decides about their Job.
+
+    1. The results of the Job are entered.
+    2. Folders that may have been lost are doubted.
+    3. Once each adapter has had its first check, the next replicas' launch is chosen: one update for all.
+    4. Versions that no engine needs are retired.
+    5. The Job gets its next batch.
+
+The plan and the gateways follow the record in the next pass, so they rely only on what is stored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from noctaya_api import names
+from noctaya_api.conditions import StepReason
+from noctaya_core.variants import wanted_adapters
+
+from noctaya_operator.decide.adapters.batches import due_tasks, first_batch, retry_times, with_result
+from noctaya_operator.decide.adapters.folders import deletion_time, with_losses, without_unused
+from noctaya_operator.decide.update.jobs import brings
+from noctaya_operator.decide.weights import Backend, WeightsDecision, claim_lost_at
+from noctaya_operator.decide.writes import Verb, Write, owned
+from noctaya_operator.judge.adapters import START_WITHIN, batch_results, job_of, loaded_replicas
+from noctaya_operator.kube.objects import Object, controlled_by, deleting, uid_of
+from noctaya_operator.kube.pods import container_status, state_of, template_of
+from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Batch, Launch, Presence, Task, launch_id
+from noctaya_operator.plan.adapters import AdapterPlan, results_of
+from noctaya_operator.plan.download import JobState, job_state
+from noctaya_operator.plan.hashes import short_hash
+from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.render.adapter_job import render_adapter_job
+from noctaya_operator.snapshot import Snapshot, engines, pods_of, soonest
+
+
+@dataclass(frozen=True, kw_only=True)
+class AdapterStep:
+    """What a pass does about adapters."""
+
+    plan: ServicePlan
+    """With the record to write."""
+    weights: WeightsDecision
+    """With the backend's wait for its adapters."""
+    writes: Sequence[Write] = ()
+    """Of the Job. They follow that of the record."""
+    requeue_after: float | None = None
+
+
+class _Revision(NamedTuple):
+    plan: ServicePlan
+    adapters: AdapterPlan
+
+
+def decide_adapters(snapshot: Snapshot, weights: WeightsDecision) -> AdapterStep:
+    """Take the next step."""
+    plan = snapshot.plan
+    revisions = _revisions(snapshot)
+    if plan.adapters is None:
+        return AdapterStep(plan=plan, weights=weights, writes=list(_job_removal(snapshot)))
+    ready = {key: each for key, each in revisions.items() if _has_weights(each, snapshot, weights)}
+
+    record = _with_results(plan.adapters.record, snapshot)
+    for revision in ready.values():
+        record = _with_revision(record, revision, snapshot)
+    record = _without_unused(record, revisions, snapshot)
+    record = replace(record, batch=_next_batch(record, ready, snapshot))
+    if record == plan.adapters.record:
+        record = plan.adapters.record  # which has its text already
+
+    if weights.backend is Backend.FREE:
+        weights = replace(weights, backend=_backend(plan.adapters, record, snapshot))
+    return AdapterStep(
+        plan=replace(plan, adapters=replace(plan.adapters, record=record)),
+        weights=weights,
+        writes=list(_job_writes(record, ready, snapshot)),
+        requeue_after=_next_look(record, snapshot),
+    )
+
+
+def _revisions(snapshot: Snapshot) -> dict[str, _Revision]:
+    """Find the revision that runs and the spec's, by their bases. Of two with one base, the spec's counts."""
+    plans = [snapshot.plan]
+    if snapshot.update and snapshot.update.runs_former and snapshot.update.wanted_plan:
+        plans.append(snapshot.update.wanted_plan)
+    return {plan.adapters.key: _Revision(plan, plan.adapters) for plan in plans if plan.adapters}
+
+
+def _claim(plan: ServicePlan, snapshot: Snapshot) -> Object:
+    return snapshot.objects.get(plan.shared_claim or plan.names.cache_claim, {})
+
+
+def _has_weights(revision: _Revision, snapshot: Snapshot, weights: WeightsDecision) -> bool:
+    """Tell whether a Job would find the revision's cache and its base."""
+    plan = revision.plan
+    job = snapshot.objects.get(plan.names.prewarm_job)
+    if not all(each.waits for each in weights.replaced):
+        return False
+    if plan.cache is not None and plan.cache.claim_name:
+        claim = _claim(plan, snapshot)
+        if not claim or deleting(claim) or _awaits_refill(plan, snapshot):
+            return False
+    if plan.prewarm is None or not plan.prewarm.engine_reads:
+        return True
+    return job_state(job) is JobState.COMPLETE and brings(job, plan) and not plan.unpinned
+
+
+def _awaits_refill(plan: ServicePlan, snapshot: Snapshot) -> bool:
+    claim, job = map(snapshot.objects.get, (plan.names.cache_claim, plan.names.prewarm_job))
+    return claim_lost_at(claim, job) is not None
+
+
+def _replicas(key: str, record: AdapterRecord, snapshot: Snapshot) -> list[Object]:
+    """List the unfinished replicas that may read the directory of a base."""
+    others = {name for name, launch in record.launches.items() if launch.base != key}
+    return [pod for pod in engines(snapshot.pods) if launch_id(pod) not in {"", *others}]
+
+
+def _serves(key: str, record: AdapterRecord, snapshot: Snapshot) -> bool:
+    return any(pod in loaded_replicas(snapshot) for pod in _replicas(key, record, snapshot))
+
+
+def _due(revision: _Revision, record: AdapterRecord, snapshot: Snapshot) -> list[Task]:
+    key = revision.adapters.key
+    if key not in record.bases:
+        return []
+    serves = _serves(key, record, snapshot)
+    return list(due_tasks(record.bases[key], revision.adapters.requests, serves=serves, now=snapshot.now))
+
+
+def _with_base(record: AdapterRecord, key: str, base: Base) -> AdapterRecord:
+    return replace(record, bases=record.bases | {key: base})
+
+
+def _with_results(record: AdapterRecord, snapshot: Snapshot) -> AdapterRecord:
+    batch = record.batch
+    if batch is None or (results := batch_results(batch, snapshot)) is None:
+        return record
+    base = record.bases[batch.base]
+    serves = _serves(batch.base, record, snapshot)
+    for task in batch.tasks:
+        if task.name in results:
+            base = with_result(base, task, results[task.name], serves=serves, now=snapshot.now)
+    if not batch.tasks and base.retired_at and base.retired_at < batch.since:
+        base = replace(base, retired_at=None)  # what a failed Job has left goes with the next deletion
+    return replace(_with_base(record, batch.base, base), batch=None)
+
+
+def _with_revision(record: AdapterRecord, revision: _Revision, snapshot: Snapshot) -> AdapterRecord:
+    """Follow the cache and the spec of one revision."""
+    plan, adapters = revision
+    key = adapters.key
+    base = record.bases.get(key, adapters.base)
+    refill = snapshot.repair.job if snapshot.repair else None
+    volume = short_hash([uid_of(_claim(plan, snapshot)), plan.node, refill]) if base.cache else ""
+    base = with_losses(base, volume, _replicas(key, record, snapshot), snapshot.now)
+    record = _with_base(record, key, base)
+
+    awaited = _due(revision, record, snapshot)
+    if not adapters.is_settled:
+        awaited = [task for task in awaited if not task.is_retry]  # an edit doesn't wait for old failures
+    if awaited:
+        return record
+    variants = plan.service.spec.variants
+    wanted = wanted_adapters(
+        variants,
+        results_of(base, variants, adapters.requests),
+        plan.serving.adapter_support,
+        adapters.directory,
+        rank=_proven_rank(key, record, snapshot),
+        is_shared=bool(base.cache),
+    )
+    base = replace(base, launch="", settled=adapters.requests_id)
+    if wanted is not None:
+        launch = Launch(base=key, adapters=wanted)
+        base = replace(base, launch=launch.id)
+        record = replace(record, launches=record.launches | {launch.id: launch})
+    return _with_base(record, key, base)
+
+
+def _good_launch(snapshot: Snapshot) -> str:
+    return snapshot.update.good.inputs.adapters if snapshot.update and snapshot.update.good else ""
+
+
+def _proven_rank(key: str, record: AdapterRecord, snapshot: Snapshot) -> int:
+    """Find the rank of an engine that works. A lower one would only cost an update."""
+    proven = list(map(launch_id, loaded_replicas(snapshot)[:1]))
+    # Without any folder, nothing would bring back the directory that such an engine needs.
+    if any(version.presence is not Presence.MISSING for version in record.bases[key].versions):
+        proven.append(_good_launch(snapshot))
+    launches = filter(None, map(record.launches.get, proven))
+    return max((launch.adapters.rank for launch in launches if launch.base == key), default=0)
+
+
+def _without_unused(
+    record: AdapterRecord, revisions: Mapping[str, _Revision], snapshot: Snapshot
+) -> AdapterRecord:
+    """Forget the launches, versions and bases that no revision and no replica has."""
+    template = template_of(snapshot.objects.get(snapshot.plan.names.backend))
+    used = {
+        _good_launch(snapshot),
+        snapshot.plan.launch_id,
+        *map(launch_id, (template, *engines(snapshot.pods))),
+    }
+    used |= {base.launch for key, base in record.bases.items() if key in revisions}
+    launches = {name: launch for name, launch in record.launches.items() if name in used}
+    variants = {variant.name for variant in snapshot.plan.service.spec.variants if variant.adapter}
+    caches = {each.adapters.base.cache for each in revisions.values()}
+    bases = {}
+    for key, before in record.bases.items():
+        own = [launch for launch in launches.values() if launch.base == key]
+        wanted = variants if own or key in revisions else set()
+        base = without_unused(before, wanted, own, snapshot.now)
+        if base.launch not in {"", *launches}:
+            base = replace(base, launch="", settled="")
+        awaits_deletion = base.retired_at is not None and base.cache in caches
+        if own or wanted or awaits_deletion:
+            bases[key] = base
+    return replace(record, bases=bases, launches=launches)
+
+
+def _next_batch(record: AdapterRecord, ready: Mapping[str, _Revision], snapshot: Snapshot) -> Batch | None:
+    """Choose first tries, else retries, else a deletion. A Job goes on while it has some of that work."""
+    now, running = snapshot.now, record.batch
+    due = {key: _due(revision, record, snapshot) for key, revision in ready.items()}
+    urgent = {key: [task for task in tasks if not task.is_retry] for key, tasks in due.items()}
+    work = urgent if any(urgent.values()) else due
+    if running is not None and any(task in work.get(running.base, ()) for task in running.tasks):
+        return running
+    for key, tasks in work.items():
+        if tasks:
+            return Batch(base=key, since=now, tasks=first_batch(tasks, record.bases[key]))
+    for key, base in record.bases.items():
+        time = deletion_time(base, _replicas(key, record, snapshot), now)
+        if time is not None and time <= now and _plan_for(key, base, ready):
+            is_running = running is not None and (running.base, running.tasks) == (key, ())
+            return running if is_running else Batch(base=key, since=now)
+    return None
+
+
+def _plan_for(key: str, base: Base, ready: Mapping[str, _Revision]) -> ServicePlan | None:
+    """Find the plan whose Job reaches the folders of a base, which may be a former one."""
+    if key in ready:
+        return ready[key].plan
+    return next((plan for plan, adapters in ready.values() if adapters.base.cache == base.cache), None)
+
+
+def _job_writes(record: AdapterRecord, ready: Mapping[str, _Revision], snapshot: Snapshot) -> Iterator[Write]:
+    ref, batch = snapshot.plan.names.adapter_job, record.batch
+    if job_of(batch, snapshot):
+        return
+    if batch is None or ref in snapshot.objects:
+        yield from _job_removal(snapshot)
+        return
+    base = record.bases[batch.base]
+    plan = _plan_for(batch.base, base, ready)
+    assert plan is not None
+    # Only the running plan knows the namespace's limits.
+    templates = replace(plan.pod_templates, bounds=snapshot.plan.pod_templates.bounds)
+    plan = replace(plan, pod_templates=templates, download_site=snapshot.adapter_site)
+    job = owned(render_adapter_job(plan, base, batch), snapshot.service)
+    yield Write(Verb.CREATE, ref, StepReason.APPLY_ADAPTERS, job, optional=True)
+
+
+def _job_removal(snapshot: Snapshot) -> Iterator[Write]:
+    """Delete the Job. While its agent may still delete folders, its name stays taken."""
+    ref = snapshot.plan.names.adapter_job
+    job = snapshot.objects.get(ref)
+    if job is None or deleting(job) or not controlled_by(job, snapshot.service):
+        return
+    agents = (container_status(pod, names.CONTAINER_PREWARM) for pod in pods_of(job, snapshot.pods))
+    has_ended = any(state_of(agent, "terminated") for agent in agents)
+    yield Write(Verb.DELETE if has_ended else Verb.REPLACE, ref, StepReason.APPLY_ADAPTERS, job)
+
+
+def _backend(adapters: AdapterPlan, record: AdapterRecord, snapshot: Snapshot) -> Backend:
+    """Keep a replica from starting if it would fail, or would be replaced in a moment."""
+    is_unchecked = not adapters.is_settled and not adapters.base.settled
+    if loaded_replicas(snapshot):
+        # An update with a way back waits in its state Downloading, and a rollback must not wait at all.
+        has_way_back = snapshot.update is not None and snapshot.update.good_plan is not None
+        waits = is_unchecked if has_way_back else not adapters.is_settled
+        return Backend.KEPT if waits else Backend.FREE
+    if _awaits_refill(snapshot.plan, snapshot):
+        return Backend.FREE  # only demand starts that download
+    if is_unchecked:
+        has_run_without = snapshot.status.last_activation is not None and not adapters.record.launches
+        return Backend.FREE if has_run_without else Backend.HELD
+    needed = (*adapters.versions, *record.versions_of(adapters.launch)) if adapters.launch else ()
+    return Backend.HELD if any(each.presence is Presence.UNSURE for each in needed) else Backend.FREE
+
+
+def _next_look(record: AdapterRecord, snapshot: Snapshot) -> float | None:
+    now = snapshot.now
+    times = [record.batch.since + START_WITHIN if record.batch else None]
+    for key, base in record.bases.items():
+        times += [*retry_times(base), deletion_time(base, _replicas(key, record, snapshot), now)]
+    return soonest(*((time - now).total_seconds() for time in times if time is not None and time > now))

@@ -1,0 +1,104 @@
+"""The Job that fetches and checks a batch of adapters, or deletes those that are out of use."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from noctaya_api import names
+from noctaya_api.messages.adapters import ENV_ORDER, AdapterOrder, Location, WantedAdapter
+from noctaya_api.model_source import Scheme
+from noctaya_api.v1alpha1.llmservice_delivery import InlineSource
+from noctaya_core.engine._model_files import model_file
+
+from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.pods import template_of
+from noctaya_operator.plan.adapter_record import Base, Batch
+from noctaya_operator.plan.adapters import directory_of
+from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.render.adapters import (
+    adapter_agent,
+    download_env,
+    location_of,
+    own_volume,
+    source_mounts,
+    with_one_volume_per_claim,
+)
+from noctaya_operator.render.backend import beside_the_weights, on_node
+from noctaya_operator.render.common_metadata import with_common_metadata
+from noctaya_operator.render.metadata import backend_selector, manifest
+from noctaya_operator.render.order import customized
+from noctaya_operator.render.pod_parts import CACHE_VOLUME, cache_volume, env_list, volume_mount
+from noctaya_operator.render.prewarm import job_template, pod_at_cache, with_reserve
+
+_KEEP_FINISHED: Final = 3600
+"""Seconds. The operator deletes the Job at once, unless the service is refused meanwhile."""
+
+
+def render_adapter_job(plan: ServicePlan, base: Base, batch: Batch) -> Object:
+    """Render the Job. Where replicas fetch their own copies, it only checks."""
+    sources: list[InlineSource] = [task.source for task in batch.tasks]
+    location = None
+    if any(task.request for task in batch.tasks):
+        location, of_base = _base_location(plan, base)
+        sources += of_base
+    if not base.cache:
+        plan = replace(plan, cache=None, download_site=None, node="")
+    root = own_volume()
+    if plan.cache is not None:
+        root = cache_volume(plan.cache), volume_mount(CACHE_VOLUME, names.CACHE_MOUNT, read_only=False)
+    mounts = [root, *source_mounts(sources)]
+    container = adapter_agent(plan, ["--root", directory_of(plan.names.service, batch.base, base)], mounts)
+    container["env"] = [*env_list({ENV_ORDER: _order(base, batch, location).packed()}), *download_env(plan)]
+
+    pod = pod_at_cache(plan) | {"restartPolicy": "Never"}
+    pod |= {"containers": [container], "volumes": [volume for volume, _ in mounts]}
+    if any(source.parsed().claim for source in sources):
+        # A replica may have the same claim, which perhaps only one node can mount.
+        pod["affinity"] = beside_the_weights(plan) | pod.get("affinity", {})
+    elif plan.cache is None:
+        pod.pop("nodeSelector", None)  # a check is no reason to rent an accelerator
+    job = manifest(
+        plan.names.adapter_job,
+        labels=backend_selector(plan),
+        annotations={names.ANNOTATION_ADAPTERS: batch.id},
+        spec={
+            "backoffLimit": 0,
+            "activeDeadlineSeconds": plan.download_seconds,
+            "ttlSecondsAfterFinished": _KEEP_FINISHED,
+            "template": job_template(plan, with_reserve(with_one_volume_per_claim(pod), plan)),
+        },
+    )
+    job = customized(job, plan.defaults, plan.pod_templates)
+    if plan.node:
+        # A template's affinity must not lead it to another node's empty directory.
+        template_of(job)["spec"]["affinity"] = on_node(plan.node)
+    return with_common_metadata(job, plan.service.spec.common_metadata)
+
+
+def _order(base: Base, batch: Batch, location: Location | None) -> AdapterOrder:
+    if not batch.tasks:
+        return AdapterOrder(keep_only=tuple(version.folder for version in base.versions))
+    wanted = tuple(
+        WantedAdapter(
+            name=task.name,
+            source=location_of(task.source, task.commit),
+            version=task.request,
+            digest=task.digest,
+        )
+        for task in batch.tasks
+    )
+    return AdapterOrder(engine=base.family, base_name=base.model_name, base=location, adapters=wanted)
+
+
+def _base_location(plan: ServicePlan, base: Base) -> tuple[Location, list[InlineSource]]:
+    """Say where the agent reads the base's headers, and which source it needs for that."""
+    prewarm = plan.prewarm
+    if base.cache and prewarm is not None and prewarm.engine_reads:
+        # The order is compressed, so the kubelet doesn't undo the escape.
+        return Location(uri=model_file(plan.source, prewarm.target).replace("$$", "$")), []
+    source = plan.service.spec.model.source
+    assert source is not None
+    pinned = source.model_copy(update={"uri": plan.source.canonical_uri})
+    commit = prewarm.revision if prewarm and plan.source.scheme is Scheme.HF else ""
+    return location_of(pinned, commit), [source]
