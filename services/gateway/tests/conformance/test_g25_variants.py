@@ -184,6 +184,7 @@ async def test_g25_the_engine_reads_one_name_in_any_body(engines: ServicesRig, r
         ("sglang", CHAT, chat("sglang:law-1"), 404),
         ("sglang", CHAT, body("sglang", lora_path="law-1"), 400),
         ("sglang", b"/generate", chat("law"), 400),
+        ("sglang", b"/vertex_generate", b'{"parameters":{"lora_path":"law-1"}}', 400),
         ("llama", CHAT, chat("typo"), 404),
         ("llama", b"/completion", rb'{"l\u006fra":[{"id":1,"scale":1}]}', 400),
         ("llama", b"/v1/messages", chat("poet"), 400),
@@ -197,6 +198,15 @@ async def test_g25_refusals(
     before = len(engines.backends[service].calls)
     reply = await engines.gateway.ask(target=path, body=data, host=f"{service}.test".encode())
     assert (reply.status, len(engines.backends[service].calls)) == (status, before)
+
+
+async def test_g25_no_header_chooses_an_adapter(engines: ServicesRig) -> None:
+    header = "x-amzn-sagemaker-adapter-identifier"
+    await engines.gateway.ask(
+        target=b"/invocations", body=chat("vllm"), headers=[(header.encode(), b"sql-1")]
+    )
+    head = engines.backends["vllm"].calls[-1].head
+    assert (head.target, head.one(header)) == (b"/invocations", None)
 
 
 async def test_g25_an_adapter_fails_with_its_cause(engines: ServicesRig) -> None:

@@ -25,7 +25,7 @@ from noctaya_gateway.exchange.own_answers import is_show
 from noctaya_gateway.exchange.tokens.request import engine_path
 from noctaya_gateway.keys.admin_routes import admin_routes
 from noctaya_gateway.services.inference import MAIN_PATHS, inference_paths, runs_model
-from noctaya_gateway.variants.adapters import applies_adapters, passes_member
+from noctaya_gateway.variants.adapters import CHOICE_HEADERS, applies_adapters, passes_member
 from noctaya_gateway.variants.choice import Choice
 
 if TYPE_CHECKING:
@@ -182,6 +182,8 @@ def _adopt(choice: Choice, transaction: Transaction, service: Service) -> None:
     """Check a choice before anything is woken, and hold its JSON plain and in one piece."""
     request, body, names = transaction.request, transaction.body, service.names
     variant = current_variant(choice, service, choice.path)
+    if names.has_adapters:
+        request.passing = without(request.passing, CHOICE_HEADERS)
     if choice.parsed is not None:
         data, members = choice.parsed
         for name, value in members.items() if names.has_adapters else ():

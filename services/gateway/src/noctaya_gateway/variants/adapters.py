@@ -8,11 +8,14 @@ from typing import Final
 
 import msgspec
 
+from noctaya_gateway.bodies.outer_members import read_object
 from noctaya_gateway.errors import BadRequest
 from noctaya_gateway.variants.parameters import Members
 
 LLAMACPP: Final = "llamacpp"
 SGLANG: Final = "sglang"
+CHOICE_HEADERS: Final = (b"x-amzn-sagemaker-adapter-identifier", b"x-amzn-sagemaker-adapter-alias")
+"""On vLLM's /invocations, these take the place of `model`."""
 
 _TEXT: Final = frozenset((b"/chat/completions", b"/completions", b"/api/chat", b"/api/generate"))
 _VECTORS: Final = frozenset((b"/embeddings", b"/api/embed", b"/api/embeddings"))
@@ -53,11 +56,18 @@ def applies_adapters(engine: str, path: bytes) -> bool:
 
 def passes_member(name: str, value: bytes | msgspec.Raw) -> bool:
     """Tell whether a client's member goes to an engine with adapters. Raises BadRequest if it chooses one."""
+    if name == "parameters" and bytes(value).startswith(b"{"):  # SGLang's /vertex_generate
+        for inner in filter(_CHOICE.search, read_object(bytes(value))):
+            raise _refusal(inner)
     if not _CHOICE.search(name):
         return True
     if bytes(value) in _UNSET:
         return False
-    raise BadRequest(f"This model does not take the field {name[:80]!r}. Choose an adapter with `model`.")
+    raise _refusal(name)
+
+
+def _refusal(name: str) -> BadRequest:
+    return BadRequest(f"This model does not take the field {name[:80]!r}. Choose an adapter with `model`.")
 
 
 def says_it_lacks(error: bytes, folder: str) -> bool:
