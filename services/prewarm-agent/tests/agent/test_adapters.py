@@ -178,6 +178,23 @@ def test_offline_it_comes_from_the_cache_of_hugging_face(
     assert service.order(wanted, reuse=reuse)[0].rank == 8
 
 
+def test_stored_digests_stay_valid(service: Service) -> None:
+    """A cluster orders a version by the digest that an earlier release has found."""
+    module = "model.layers.0.self_attn.o_proj"
+    tensors = {f"{module}.lora_A.weight": np.ones((8, 16)), f"{module}.lora_B.weight": np.ones((16, 8))}
+    write_safetensors(service.trained / WEIGHTS, tensors)
+    assert service.bring().digest == "275671821b73"
+
+
+def test_a_wake_needs_no_source_and_writes_nothing(service: Service) -> None:
+    first = service.bring()
+    shutil.rmtree(service.trained)
+    shutil.rmtree(service.root / ".noctaya")
+    service.fields["base"] = None
+    assert service.bring(digest=first.digest) == first
+    assert [path.name for path in service.root.iterdir()] == [first.folder]
+
+
 def test_a_damaged_copy_is_restored(service: Service) -> None:
     first = service.bring()
     before = contents(service.root / first.folder)

@@ -98,7 +98,8 @@ def _cached(run: Run, source: ModelSource, reuse: Reuse, *, is_base: bool) -> Fi
     """The files in Hugging Face's cache. An adapter there may be stale, so it counts only offline."""
     if source.scheme is not Scheme.HF:
         return None
-    is_enough = is_base and Origin(run, source, Wanted(), reuse).is_usable
+    is_preferred = is_base or reuse.prefer_offline
+    is_enough = is_preferred and Origin(run, source, Wanted(), reuse).is_usable
     if not (reuse.offline or is_enough):
         return None
     snapshot = HubCache(reuse.cache, source.repository, source.revision).snapshot() if reuse.cache else None
