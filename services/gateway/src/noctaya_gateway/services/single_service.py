@@ -79,8 +79,9 @@ class SingleService:
         self._files: list[EngineFile | VariantsFile] = []
         if engine_file is not None:
             self._files.append(EngineFile(engine_file, service))
-        if variants_file is not None:
-            self._files.append(VariantsFile(variants_file, service))
+        self._variants = VariantsFile(variants_file, service) if variants_file else None
+        if self._variants is not None:
+            self._files.append(self._variants)
         self._following: asyncio.Task[None] | None = None
 
     def __iter__(self) -> Iterator[Service]:
@@ -101,6 +102,8 @@ class SingleService:
 
     async def start(self) -> None:
         """See Services."""
+        if self._variants is not None:
+            await self._variants.first_content()
         if self._files:
             self._look()
             self._following = self._supervisor.start("services", self._follow)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from dataclasses import replace
 from pathlib import Path
+from typing import Final
 
 from noctaya_api.messages.variants import VariantTable
 from noctaya_service.process.secret_file import WatchedFile
@@ -13,6 +15,9 @@ from noctaya_gateway.catalogue.model_names import UNREAD_TABLE, table_in_force
 from noctaya_gateway.services.service import Service
 
 log = logging.getLogger(__name__)
+
+_FIRST_LOOKS: Final = 100
+_PAUSE: Final = 0.1
 
 
 class VariantsFile:
@@ -23,6 +28,13 @@ class VariantsFile:
         self._service = service
         self._content = b""
         self._use(UNREAD_TABLE)
+
+    async def first_content(self) -> None:
+        """Wait a while for an empty file, which the operator fills only after it has seen the new Pod."""
+        for _ in range(_FIRST_LOOKS):
+            if self._file.read() != b"":
+                return
+            await asyncio.sleep(_PAUSE)
 
     def look(self) -> None:
         """Take up what the file says, if that has changed."""
