@@ -10,7 +10,7 @@ from typing import NoReturn
 import pytest
 from noctaya_operator.decide.update import access
 from world.kubernetes.containers import Container
-from world.programs import agent
+from world.programs import agent, lora
 from world.search import Story, broken_rules
 from world.search.edits import MEANINGFUL, fields_of
 from world.search.manifests import KINDS
@@ -18,7 +18,7 @@ from world.search.shrinking import shrink
 from world.search.stories import STEPS, story_of
 
 STORIES = sorted(Path(__file__).with_name("world").glob("stories/*.jsonl"))
-"""Between them, these have good and bad updates, turns, a schedule, inherited keys and damage."""
+"""Between them, these have good and bad updates, turns, a schedule, inherited keys, damage and adapters."""
 
 
 @pytest.mark.timeout(900)
@@ -67,6 +67,14 @@ def test_a_careless_agent_breaks_the_rules_for_repairs(monkeypatch: pytest.Monke
     broken = broken_rules(Story("one GPU", objects, steps))
 
     assert {each.rule.partition(".")[0] for each in broken} == {"8", "9", "11", "12"}
+
+
+def test_an_engine_that_ignores_adapters_breaks_the_rule_for_names(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lora.Vllm, "choose", lambda *_: [])
+
+    broken = broken_rules(Story("one GPU", {"chat": {"variants": MEANINGFUL["variants"][0]}}, []))
+
+    assert {each.rule for each in broken} == {"3. a name is answered without its adapter, or with another"}
 
 
 def test_a_planted_fault_is_found_and_shrinks_to_a_test(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -26,7 +26,7 @@ NOT_SIMULATED = {
     "scaling.externalScaler": "the world has no TLS",
     "externalScaler": "the world has no TLS",
     "remoteModels": "the world has no providers",
-    "family": "the world's engine has only vLLM's command line",
+    "family": "the images of stories have vLLM's command line",
     "model.task": "the world's clients only chat",
 }
 
