@@ -15,6 +15,7 @@ from noctaya_cli.local.given.lineup import Lineup
 from noctaya_cli.local.memory.experience import key_of
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.models.on_disk import mounts
+from noctaya_cli.models.on_disk.model_files import as_known
 from noctaya_cli.models.on_disk.mounts import MountHangs, await_files
 
 from .conftest import Host
@@ -81,6 +82,7 @@ def test_an_edit_applies_beside_models_that_hang(host: Host, mount: Mount) -> No
     assert options.lineup
     options = options.lineup.after_edit(options)
     old, near = make_plans(options, path=host.path)
+    old = replace(old, files=as_known(old.files, before.files))  # a run keeps the version that it serves
     assert (old.engine, near.name) == (before.engine, "near")
     assert "nas/new.gguf does not answer" in options.left_out["new"]
     with pytest.raises(MountHangs):

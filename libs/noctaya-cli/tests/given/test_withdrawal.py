@@ -1,8 +1,11 @@
 """What an edit takes away is gone at once, whatever else of it can't be applied."""
 
+from dataclasses import replace
+
 import pytest
 from noctaya_api import names
 from noctaya_cli.local.options import RunOptions
+from noctaya_cli.models.on_disk.model_files import as_known
 
 from ..running import manifests_of
 from ..test_reloader import Edited, edited
@@ -38,12 +41,14 @@ async def test_a_model_that_keeps_its_engine_gets_the_new_fallback(
 ) -> None:
     others = HOSTED + "  small: {url: 'http://127.0.0.1:1/v1'}\n"
     run = Followed(host, others + CHAT)
-    engine = run["chat"].engine
+    before = run["chat"]
     if entry == "chat.gguf":
         (host.folder / "chat.gguf").unlink()
     assert not await run.edit(f"{others}  chat: {{source: {entry}, {fallback and 'fallback: small'}}}\n")
     assert "chat" in run.options.left_out
-    assert (run["chat"].fallback, run["chat"].engine) == (fallback, engine)
+    files = as_known(run["chat"].files, before.files)  # a run keeps the version that it serves
+    assert replace(run["chat"], files=files).engine == before.engine
+    assert run["chat"].fallback == fallback
 
 
 async def test_an_embedder_that_keeps_its_engine_gets_no_fallback(host: Host) -> None:

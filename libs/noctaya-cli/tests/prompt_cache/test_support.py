@@ -1,5 +1,6 @@
 """Which models get a prompt cache on disk."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -24,7 +25,8 @@ OLD, NEW = "version: 1 (3c585b3)", "version: 1.0.0-dev (build 1, commit f5e6915)
 def planned(host: Host, fields: str, weights: bytes = CHAT, printed: str = OLD) -> ServicePlan:
     file = models_file(host, f"context: 4096, {fields}", weights)
     host.install("llama-server", script=f"echo '{printed}' >&2")
-    return host.plans(file, env=RAM, engine_key="key")[0]
+    plan = host.plans(file, env=RAM, engine_key="key")[0]
+    return replace(plan, files={})  # each call writes the weights again
 
 
 def test_only_turning_it_on_or_off_changes_the_engine(host: Host) -> None:
