@@ -189,8 +189,9 @@ def test_stored_digests_stay_valid(service: Service) -> None:
 def test_a_wake_needs_no_source_and_writes_nothing(service: Service) -> None:
     first = service.bring()
     shutil.rmtree(service.trained)
-    shutil.rmtree(service.root / ".noctaya")
     service.fields["base"] = None
+    assert service.bring(digest=first.digest) == first
+    shutil.rmtree(service.root / ".noctaya")
     assert service.bring(digest=first.digest) == first
     assert [path.name for path in service.root.iterdir()] == [first.folder]
 
@@ -199,6 +200,7 @@ def test_a_damaged_copy_is_restored(service: Service) -> None:
     first = service.bring()
     before = contents(service.root / first.folder)
     os.truncate(service.root / first.folder / WEIGHTS, 1000)
+    service.fields["base"] = None
     assert service.bring(digest=first.digest) == first
     assert contents(service.root / first.folder) == before
 

@@ -107,7 +107,10 @@ class Delivery:
     def _stored(self, result: AdapterResult) -> AdapterResult | None:
         """Check a stored version again; None if its files are lost or damaged."""
         try:
-            checked = check_adapter(LocalFiles.at(self._store.root / result.folder), self._order, self._base)
+            files = LocalFiles.at(self._store.root / result.folder)
+            if self._order.base is None and self._looks_whole(files, result):
+                return result  # a wake waits for this, so it reads no header
+            checked = check_adapter(files, self._order, self._base)
         except errors.NotFound:
             return None
         except AdapterFault as fault:
@@ -115,6 +118,10 @@ class Delivery:
                 return None
             raise
         return result.model_copy(update={"rank": checked.rank, "size": checked.size})
+
+    def _looks_whole(self, files: Files, result: AdapterResult) -> bool:
+        sizes = [files.sizes[path] for path in find_adapter(files, self._order.engine).values()]
+        return all(sizes) and result.size in sizes
 
     def _previous(self, name: str) -> AdapterResult | None:
         if record := self._store.recall(name):
