@@ -81,7 +81,7 @@ class Run:
         file.write_text(self.manifests)
         arguments = [
             *("run", str(file)),
-            *("--volume", f"models={self.directory / 'models'}"),
+            *("--volume", f"models={(self.directory / 'models').resolve()}"),
             *("--port", "0", "--events", str(self.directory / "events.jsonl")),
             *("--gateway-env", "NOCTAYA_READY_GRACE=0s", *options),
         ]

@@ -7,12 +7,15 @@ from typing import Any
 
 import pytest
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
+from noctaya_cli.errors import OptionError
 from noctaya_cli.fit.size import Capacity, Memory, Size
 from noctaya_cli.local.plan.planning import UNUSED_SIZE, Provisions
 from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, Probe, TcpSocket
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.plan.variants import check_variant_names, with_adapters
 from noctaya_cli.manifests.rendering import PlanError
+from noctaya_core.engine.adapters import AdapterVersion
 from noctaya_service.demand.need import ScaleOut
 
 from .planned import plan_services
@@ -368,3 +371,34 @@ def test_a_fraction_is_refused_beyond_the_accelerators_memory(here: Provisions) 
     assert refusal(replace(here, accelerators=2, capacity=CARDS), wide, GPU).endswith(
         "fraction.memory: 12.0 GiB is more than each of 2 accelerators has (8.0 GiB)"
     )
+
+
+@pytest.mark.parametrize(
+    ("variant", "message"),
+    [
+        ({"adapter": {"uri": "pvc://other/sql"}}, "--volume other=DIR"),
+        ({"defaults": {"temprature": 0}}, "did you mean temperature"),
+    ],
+)
+def test_a_mistake_in_a_variant_names_it(here: Provisions, variant: dict[str, Any], message: str) -> None:
+    text = refusal(here, service(variants=[{"name": "sql", **variant}]))
+    assert "spec.variants[sql]" in text
+    assert message in text
+
+
+def test_a_variant_shares_its_name_with_nothing(here: Provisions) -> None:
+    planned = plan(here, service(variants=[{"name": "sql", "defaults": {"seed": 1}}]))
+    with pytest.raises(OptionError, match="and an alias"):
+        check_variant_names([planned], {"sql": ("tiny",)})
+    with pytest.raises(OptionError, match="and a variant of tiny"):
+        check_variant_names([planned, replace(planned, name="other")], {})
+
+
+def test_adapters_are_a_new_engine_for_sglang(here: Provisions) -> None:
+    tuned = service(variants=[{"name": "sql", "adapter": {"uri": "hf://acme/sql"}}])
+    bare = plan(here, tuned, runtime(family="sglang"))
+    assert bare.adapter_base.location.uri == str(here.volumes["models"] / "tiny")
+    version = AdapterVersion(folder="sql-1", digest="1", rank=8)
+    planned = with_adapters(bare, bare.adapter_base.support.for_engine([version], "/a$$b"))
+    assert "--lora-paths sql-1=/a$$b/sql-1" in " ".join(planned.container.command_line(port=1))
+    assert planned.engine != bare.engine

@@ -34,6 +34,7 @@ from noctaya_kit.simulation.measuring import read_memory
 from noctaya_kit.simulation.processes import Clock, Process
 from noctaya_kit.simulation.stand_ins import StandIns, dates, standing_in, time_and_chance
 
+from .agent import Agent
 from .gateway import Gateway, ScalerClient
 from .programs import GIB, GPU_MEMORY, Build, LlamaServer, output_of
 
@@ -55,7 +56,7 @@ class Computer:
         self.clock = clock
         self.models_file = home / "models.yaml"
         self.hardware = Hardware(Capacity(devices=(Memory(total=GPU_MEMORY),), host=Memory(total=64 * GIB)))
-        self.children: dict[int, Gateway | LlamaServer] = {}
+        self.children: dict[int, Gateway | LlamaServer | Agent] = {}
         """All that there have been, by their pids."""
         self.written: list[str] = []
         """The names of the files that runs have written."""
@@ -188,6 +189,9 @@ class Computer:
         pid = 10**7 + len(self.children)  # no real process has it
         if command[0] == str(_GATEWAY):
             child = self.gateway = Gateway(pid, env)
+        elif "noctaya_prewarm" in command:
+            child = Agent(pid, command)
+            self.start(child.work())
         elif program := shutil.which(command[0], path=env["PATH"]):
             child = LlamaServer(pid, [program, *command[1:]], env, log)
             self.hardware.engines.append(child)

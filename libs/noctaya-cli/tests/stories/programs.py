@@ -24,9 +24,12 @@ GPU_MEMORY = 12 * GIB
 NONSENSE = "........"
 _LOAD_SECONDS = 3
 _BYTES_OF_A_TOKEN = 14_336
+WIDTH = 8
+_ADAPTED = "blk.0.attn_q.weight"
 _HELP = """
 --model --alias --host --port --ctx-size --parallel --kv-unified --cache-ram --ctx-checkpoints --jinja
 --n-gpu-layers --batch-size --ubatch-size --slot-prompt-similarity --slot-save-path --metrics --lora --temp
+--lora-scaled
 """
 
 
@@ -43,7 +46,7 @@ class Build(StrEnum):
 
 
 def gguf_header(label: str, size: int) -> bytes:
-    """The beginning of a file whose one tensor has `size` bytes. An engine answers with the label."""
+    """The beginning of a file whose last tensor has `size` bytes. An engine answers with the label."""
     metadata = {
         "general.architecture": "llama",
         "general.description": f"<{label}, {size} bytes>",
@@ -54,8 +57,19 @@ def gguf_header(label: str, size: int) -> bytes:
         "llama.attention.head_count_kv": 2,
         "tokenizer.chat_template": "{{ messages }}",
     }
-    header = gguf_bytes(metadata, {"token_embd.weight": 0})
+    header = gguf_bytes(metadata, {_ADAPTED: (WIDTH, WIDTH), "token_embd.weight": 0})
     return header.replace(b"weight" + struct.pack("<IQ", 1, 0), b"weight" + struct.pack("<IQ", 1, size // 4))
+
+
+def adapter_bytes(label: str, *, width: int = WIDTH) -> bytes:
+    """An engine adds the label to its answer. With the word `fatal` in it, the engine fails to load it."""
+    metadata = {
+        "general.architecture": "llama",
+        "general.type": "adapter",
+        "general.description": f"<{label}, 0 bytes>",
+        "adapter.type": "lora",
+    }
+    return gguf_bytes(metadata, {f"{_ADAPTED}.lora_a": (width, 2), f"{_ADAPTED}.lora_b": (2, width)})
 
 
 def label_of(file: BinaryIO) -> str:
@@ -90,10 +104,14 @@ class LlamaServer(Engine):
         self._build = Build(self.program.read_text())
         self._weights: BinaryIO | None = None
         self._label = ""
+        scaled = filter(None, self.flags.get("--lora-scaled", "").split(","))
+        self.adapters = [Path(each.removesuffix(":0")) for each in scaled]
+        self._adapter_labels: list[str] = []
 
     async def load(self, hardware: Hardware) -> None:
         await asyncio.sleep(0.1)
         self._check_command()
+        self._load_adapters()
         if self.running:
             await hardware.load(self, self._map_weights(), _LOAD_SECONDS)
         self.healthy &= self._build is not Build.NEVER_LOADS
@@ -106,6 +124,13 @@ class LlamaServer(Engine):
         for path in filter(None, map(self.flags.get, ("--model", "--lora"))):
             if not Path(path).exists():
                 self._fail(f"gguf_init_from_file: failed to open GGUF file '{path}'")
+
+    def _load_adapters(self) -> None:
+        for path in filter(Path.exists, self.adapters):
+            with path.open("rb") as file:
+                self._adapter_labels.append(label_of(file))
+        if len(self._adapter_labels) < len(self.adapters) or "fatal" in str(self._adapter_labels):
+            self._fail("failed to apply lora adapter")
 
     def _map_weights(self) -> Size:
         model = Path(self.flags["--model"])
@@ -142,6 +167,9 @@ class LlamaServer(Engine):
             connection.reply(200, {"status": "ok"})
         elif key != self.env.get("LLAMA_API_KEY", key):
             connection.reply(401, {"error": {"message": "Invalid API Key"}})
+        elif path == "/lora-adapters":
+            listed = [{"id": at, "path": str(file), "scale": 0} for at, file in enumerate(self.adapters)]
+            connection.reply(200, listed)
         elif path.endswith("/completions"):
             connection.answering = asyncio.create_task(self._answer(connection, json.loads(body)))
         else:
@@ -159,6 +187,8 @@ class LlamaServer(Engine):
                 connection.reply(400, {"error": {"message": "Unsupported parameter: max_tokens"}})
             case Build.GOOD | Build.REFUSES_THE_PROBE if not self.hangs:
                 message = {"role": "assistant", "content": self._label if is_intact else NONSENSE}
-                connection.reply(
-                    200, {"choices": [{"message": message, "finish_reason": "stop"}], "pid": self.pid}
-                )
+                applied = [
+                    self._adapter_labels[each["id"]] for each in request.get("lora", ()) if each["scale"]
+                ]
+                facts = {"pid": self.pid, "adapter": "+".join(applied), "seed": request.get("seed")}
+                connection.reply(200, {"choices": [{"message": message, "finish_reason": "stop"}], **facts})

@@ -26,6 +26,8 @@ async def check(stage: Stage) -> None:
         await _check_refusal(stage)
         return
     answers = [await _check_model(stage, name) for name in stage.models]
+    for answer in filter(_is_own, answers):
+        await _check_variants(stage, answer.name)
     await _check_access(stage)
     stage.shaken = {each.name for each in answers if not _is_own(each)}
     stage.with_fallback.clear()
@@ -65,11 +67,42 @@ def _is_own(answer: Answer) -> bool:
 
 
 def _check_answer(stage: Stage, answer: Answer) -> None:
+    if answer.name in stage.trained:
+        _check_adapter(answer)
+        return
+    require(not answer.adapter, "a base answers without an adapter", answer)
     if answer.engine is None:
         require(answer.name in stage.shaken, "a request fails only for a reason", answer)
         return
     require(answer.text != NONSENSE, "overwritten weights answer no further request", answer)
     require(_is_own(answer) or answer.name in stage.with_fallback, "a name reaches its own model", answer)
+
+
+def _check_adapter(answer: Answer) -> None:
+    if answer.engine is not None:
+        applied = [label.partition(" ")[0] for label in answer.adapter.split("+")]
+        require(applied == [answer.name], "a variant answers with its own adapter", answer)
+        require(answer.name.startswith(answer.engine.service), "a name reaches its own model", answer)
+        require(answer.adapter.endswith("well"), "a broken adapter never answers", answer)
+
+
+async def _check_variants(stage: Stage, name: str) -> None:
+    for variant in stage.variants(name):
+        answer = await stage.answer(variant)
+        _check_adapter(answer)
+        if not stage.can_work(name) or stage.is_crowded_out(name):
+            continue  # the previous settings have the previous adapters
+        status = (await variant_statuses(stage))[variant]
+        if label := stage.trained[variant]:
+            require(answer.adapter == label, "the adapter that a path holds now answers", answer)
+        told = status["state"], "digest" in status
+        true = "Ready" if label else "Failed", answer.engine is not None
+        require(told == true, "a variant's status is true", f"{status}, and {answer}")
+
+
+async def variant_statuses(stage: Stage) -> dict[str, Entry]:
+    services = (await stage.computer.state()).services
+    return {each["name"]: each for one in services for each in one.object["status"].get("variants", ())}
 
 
 async def _check_refusal(stage: Stage) -> None:
@@ -139,7 +172,8 @@ def _check_status(stage: Stage, answer: Answer, state: RunState) -> None:
     lines += [str(view.update.stored) for view in views if view.update and view.update.is_rolled_back]
     red = " ".join(filter(None, lines))
     if stage.can_work(name):
-        require(not red or name in stage.shaken, "the status of a model that works is green", red)
+        has_reason = name in stage.shaken or not all(map(stage.trained.get, stage.variants(name)))
+        require(not red or has_reason, "the status of a model that works is green", red)
         return
     is_trying = any(view.update.state == "Trying" for view in views if view.update)
     if is_trying or not all(each.healthy for each in stage.engines(name)):
@@ -153,6 +187,7 @@ def _check_status(stage: Stage, answer: Answer, state: RunState) -> None:
 
 async def _check_access(stage: Stage) -> None:
     gone = sorted(SIZES.keys() - stage.models.keys())
+    gone += sorted(set(stage.trained).difference(*map(stage.variants, stage.models)))
     if stage.alias_target not in stage.models:
         gone.append(ALIAS)
     elif stage.can_work(stage.alias_target) and stage.alias_target not in stage.shaken | stage.with_fallback:

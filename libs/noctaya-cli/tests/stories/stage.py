@@ -16,7 +16,7 @@ from noctaya_kit.simulation.gateway import Caller
 
 from .computer import Computer
 from .edits import SIZES, Entry, as_written, mistakes_in
-from .programs import GIB, Build, LlamaServer, gguf_header, label_of
+from .programs import GIB, WIDTH, Build, LlamaServer, adapter_bytes, gguf_header, label_of
 
 ALIAS = "default"
 PATIENCE = 2 * 3600
@@ -34,9 +34,12 @@ class Answer:
     text: str
     """After status 200, the label of the weights."""
     engine: LlamaServer | None = None
+    adapter: str = ""
+    """The labels of those that the engine has applied."""
+    seed: int | None = None
 
     def __str__(self) -> str:
-        return f"{self.name} got {self.status}: {self.text}"
+        return f"{self.name} got {self.status}: {self.text} {self.adapter}"
 
 
 class Stage:
@@ -57,6 +60,8 @@ class Stage:
         """The models that have had one since the last check."""
         self.requests: list[asyncio.Task[Answer]] = []
         self.copies: dict[str, asyncio.Task[None]] = {}
+        self.trained: dict[str, str] = {}
+        """The label in the file of each variant that there has been; empty while that file is broken."""
         self._exports = count(1)
 
     async def begin(self) -> None:
@@ -106,6 +111,8 @@ class Stage:
                 caller.status,
                 reply["choices"][0]["message"]["content"],
                 computer.children[reply["pid"]],
+                reply["adapter"],
+                reply["seed"],
             )
         print(f"--- {now():.0f} s: {answer}")
         return answer
@@ -117,6 +124,26 @@ class Stage:
         entry = self.models.get(name, {"source": f"./{name}.gguf"}) | changes
         self.models[name] = {field: value for field, value in entry.items() if value is not None}
         self._save()
+
+    async def add_variants(self, name: str, *variants: str) -> None:
+        """Each gets an adapter. Their names are the model's, a dash and a word."""
+        for variant in sorted(set(variants) - self.trained.keys()):
+            await self.train(variant, "well")
+        added = {each: {"adapter": f"./{each}.lora.gguf"} for each in variants}
+        await self.edit(name, {"variants": self.variants(name) | added})
+
+    async def remove_variant(self, name: str, variant: str) -> None:
+        others = {each: entry for each, entry in self.variants(name).items() if each != variant}
+        await self.edit(name, {"variants": others or None})
+
+    async def train(self, variant: str, how: str) -> None:
+        """Write an adapter in place: `well`, `halfway`, `for another base`, or with a `fatal` flaw."""
+        label = f"{variant} {next(self._exports)} {how}"
+        content = adapter_bytes(label, width=2 * WIDTH if how == "for another base" else WIDTH)
+        path = self.computer.home / f"{variant}.lora.gguf"
+        path.write_bytes(content[:-64] if how == "halfway" else content)
+        self.computer.touch(path)
+        self.trained[variant] = label if how == "well" else ""
 
     async def remove(self, name: str) -> None:
         if len(self.models) > 1:
@@ -187,6 +214,9 @@ class Stage:
 
     def engines(self, name: str) -> list[LlamaServer]:
         return [each for each in self.computer.hardware.engines if each.service == name]
+
+    def variants(self, name: str) -> Entry:
+        return self.models.get(name, {}).get("variants", {})
 
     def label(self, source: str) -> str:
         """Of the weights that a path holds now; empty if they are incomplete."""

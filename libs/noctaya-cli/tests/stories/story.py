@@ -84,6 +84,20 @@ def _meanwhile(names: list[str]) -> st.SearchStrategy[Step]:
     )
 
 
+def _with_variants(draw: st.DrawFn, name: str, steps: list[Step]) -> list[Step]:
+    first, second = variants = [f"{name}-sql", f"{name}-legal"]
+    choices = st.one_of(
+        _step("train", variants, ["well", "halfway", "for another base"]),
+        _step("send", variants, [1, 20]),
+        _step("add_variants", [name], variants),
+        _step("remove_variant", [name], variants),
+    )
+    mixed = list(steps)
+    for _ in range(4):
+        mixed.insert(draw(st.integers(0, len(mixed) - 2)), draw(choices))
+    return [("add_variants", name, first, second), *mixed]
+
+
 @st.composite
 def stories(draw: st.DrawFn) -> Story:
     names = draw(st.sampled_from([["chat"], ["small"], ["chat", "coder"], ["chat", "small"]]))
@@ -102,4 +116,6 @@ def stories(draw: st.DrawFn) -> Story:
         others = [draw(_meanwhile(names)) for _ in range(draw(st.integers(1, 4)))]
         steps += [*draw(st.permutations(changes + others)), ("check",)]
         steps += draw(st.sampled_from([[], [("undo",)]]))
+    if draw(st.booleans()) and "command" not in models[names[0]]:
+        steps = _with_variants(draw, names[0], steps)
     return Story(models, [*steps, ("rest",)])

@@ -69,7 +69,7 @@ class Slot:
         self.update = Update(plan, lambda kind, text: self._emit(kind, text=text))
         self.variants = Variants(
             host.downloads,
-            replicas=lambda: self.service.replicas.replicas,
+            service=lambda: self.service,
             changed=self._adapters_changed,
             say=lambda kind, text: self._emit(kind, text=text),
         )
@@ -134,14 +134,14 @@ class Slot:
             failure = _ROLLED_BACK
         elif self.transfer is not None and self.transfer.error is not None:
             failure = _NO_BASE
-        self.variants.report(self.plan, wanted=self._equipped, running=self.service.plan, failure=failure)
+        self.variants.report(self.plan, wanted=self._equipped, failure=failure)
         return self.variants.table
 
     def follow(self) -> None:
         """Act on `wanted`, and on the state of its download and its adapters."""
         if self.wanted is not None:
             wanted = self._equipped = self.variants.equip(
-                self._with_files(self.wanted), running=self.service.plan, good=self.update.last_good
+                self._with_files(self.wanted), good=self.update.last_good
             )
             downloads = self._host.downloads.missing(wanted.weights) is not None
             waits = downloads or self.variants.are_awaited(wanted)

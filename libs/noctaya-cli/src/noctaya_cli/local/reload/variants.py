@@ -9,7 +9,7 @@ from typing import Final
 from noctaya_api.messages.variants import VariantEntry, VariantTable
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import VariantStatus
-from noctaya_core.engine.adapters import AdapterSupport
+from noctaya_core.engine.adapters import RANKS, AdapterSupport
 from noctaya_core.variants import AdapterResult, Engines, report_variants, wanted_adapters
 
 from noctaya_cli.local.adapters.lines import describe_changes
@@ -18,6 +18,7 @@ from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.variants import with_adapters
 from noctaya_cli.local.replicas.replica import Replica
+from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import VariantFields, variant_fields
 from noctaya_cli.local.weights import Downloads
 
@@ -30,7 +31,7 @@ class Variants:
     """Has a stock for each base that the service runs, is to run, or may go back to.
 
     Args:
-        replicas: returns those that are not gone.
+        service: returns the one that has the name at the moment.
         changed: called when a stock has news.
         say: gets the lines for the log.
     """
@@ -39,23 +40,23 @@ class Variants:
         self,
         downloads: Downloads,
         *,
-        replicas: Callable[[], Sequence[Replica]],
+        service: Callable[[], LocalService],
         changed: Callable[[], None],
         say: Callable[[EventKind, str], None],
     ) -> None:
         self.table: VariantTable | None = None
         self.fields = VariantFields()
         self._downloads = downloads
-        self._replicas = replicas
+        self._service = service
         self._changed = changed
         self._say = say
         self._stocks: dict[Path, Stock] = {}
         self._tasks: dict[Stock, asyncio.Task[None]] = {}
         self._plans: Sequence[ServicePlan] = ()
         self._offered = set[str]()
-        """The folders that the gateway may ask for, or that the running plan names."""
+        """The folders that the gateway may ask for."""
         self._known: dict[Replica, set[str]] = {}
-        """The folders that were offered during each replica's life."""
+        """The folders that each replica may have loaded."""
         self._reported: object = None
         self._statuses: Mapping[str, VariantStatus] = {}
         self._logged: Mapping[str, VariantStatus] = {}
@@ -67,14 +68,19 @@ class Variants:
         """Its entries of the cache."""
         return set(self._stocks)
 
-    def equip(self, wanted: ServicePlan, *, running: ServicePlan, good: ServicePlan | None) -> ServicePlan:
+    def equip(self, wanted: ServicePlan, *, good: ServicePlan | None) -> ServicePlan:
         """Have the adapters of `wanted` checked, and return it with those that have passed so far."""
+        self._note_replicas()  # before the service's plan changes
+        running = self._service().plan
         self._plans = [plan for plan in (good, running, wanted) if plan is not None]
         self._follow_bases(wanted, running)
         if (base := wanted.adapter_base) is None:
             return wanted
         rank = good.adapters.rank if good and good.adapters else 0
         results = self._results_for(wanted)
+        costs_no_restart = running.adapters is not None or not self._known
+        if costs_no_restart and any(each.is_pending for each in results.values()):
+            rank = rank or RANKS[0]  # a start during a slow check then needs no second one for most adapters
         adapters = wanted_adapters(wanted.variants, results, base.support, str(base.directory), rank=rank)
         return with_adapters(wanted, adapters)
 
@@ -83,11 +89,12 @@ class Variants:
         stock = self._stock_of(plan)
         return stock is not None and stock.is_awaited
 
-    def report(self, served: ServicePlan, *, wanted: ServicePlan, running: ServicePlan, failure: str) -> None:
+    def report(self, served: ServicePlan, *, wanted: ServicePlan, failure: str) -> None:
         """Renew `table` and `fields`.
 
         `served` is the gateway's plan, and `failure` says why the engine of `wanted` doesn't take over.
         """
+        running = self._service().plan
         judged = served if self._stock_of(served) else wanted
         results = self._results_for(judged)
         engines = Engines(
@@ -113,7 +120,6 @@ class Variants:
         self.fields = variant_fields(served, report.statuses)
         self._note_replicas()
         self._offered = {folder for each in entries if each.adapter for folder in each.adapter.folders}
-        self._offered |= _folders_of(running)
         self._log_soon(report.statuses)
 
     def stop(self) -> None:
@@ -179,7 +185,11 @@ class Variants:
         return stock.results if stock else {}
 
     def _note_replicas(self) -> None:
-        self._known = {each: self._known.get(each, set()) | self._offered for each in self._replicas()}
+        service, before = self._service(), self._known
+        named = _folders_of(service.plan)
+        # An engine whose command line names none loads whatever the gateway asks for.
+        loadable = set() if named else self._offered
+        self._known = {each: before.get(each, named) | loadable for each in service.replicas.replicas}
 
     def _in_use(self) -> set[str]:
         self._note_replicas()

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from noctaya_api.gguf_names import is_gguf, shards
-from noctaya_service.weights.adapter_files import CONFIG
+from noctaya_service.weights.adapter_files import CONFIG, WEIGHTS
 
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.on_disk.local_listing import list_path
@@ -52,7 +52,8 @@ def read_model_files(paths: Iterable[Path]) -> ModelFiles:
 
 def read_adapter_files(paths: Iterable[Path]) -> Mapping[Path, AdapterFiles]:
     """Do the same for adapters. A trainer's checkpoints count only while it has saved no result."""
-    return {path: _adapter_stamps(str(path), depth=_ADAPTER_DEPTH) for path in paths}
+    places = {path: path.parent if path.name in {CONFIG, WEIGHTS} else path for path in paths}
+    return {path: _adapter_stamps(str(place), depth=_ADAPTER_DEPTH) for path, place in places.items()}
 
 
 def as_known(files: ModelFiles, known: ModelFiles) -> ModelFiles:

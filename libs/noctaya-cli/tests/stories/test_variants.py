@@ -1,0 +1,190 @@
+"""Variants in a whole simulated run, with the real agent's checks."""
+
+import asyncio
+import os
+import shutil
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+from noctaya_cli.local.plan import gateway_plan
+from noctaya_cli.weights.weights_cache import cache_directory
+from noctaya_kit.simulation.processes import simulated
+
+from .agent import Agent
+from .edits import Entry
+from .programs import GIB, LlamaServer, gguf_header
+from .rules import variant_statuses
+from .stage import Broken, Stage
+from .story import play
+from .test_updates import TYPO, served
+
+SQL, LEGAL = "small-sql", "small-legal"
+
+
+@asynccontextmanager
+async def tuned(**entry: object) -> AsyncIterator[Stage]:
+    async with served(**entry) as stage:
+        await stage.add_variants("small", SQL, LEGAL)
+        assert await applied(stage, SQL) == stage.trained[SQL]
+        yield stage
+
+
+async def applied(stage: Stage, name: str) -> str | None:
+    """Ask after a while; None if no engine answers."""
+    await asyncio.sleep(20)
+    answer = await stage.answer(name)
+    return answer.adapter if answer.engine else None
+
+
+def copies() -> set[Path]:
+    return set(cache_directory().glob("adapters-*/*/adapter.gguf"))
+
+
+def starts(stage: Stage, kind: type = LlamaServer) -> int:
+    return sum(isinstance(each, kind) for each in stage.computer.children.values())
+
+
+def append(stage: Stage, text: str) -> None:
+    file = stage.computer.models_file
+    file.write_text(file.read_text() + text)
+    stage.computer.touch(file)
+
+
+@pytest.mark.parametrize("entry", [{}, {"updatePolicy": "Replace"}, {"minReplicas": 2, "maxReplicas": 2}])
+@simulated
+async def test_retraining_fails_no_request_and_leaves_no_folder(entry: Entry) -> None:
+    async with tuned(**entry) as stage:
+        await stage.train(SQL, "well")
+        for _ in range(8):
+            for name in (SQL, LEGAL, "small"):
+                await stage.send(name, 2)
+            await asyncio.sleep(1.5)
+            assert {file for engine in stage.engines("small") for file in engine.adapters} <= copies()
+        for answer in await asyncio.gather(*stage.requests):
+            assert answer.engine, answer
+            assert (answer.adapter or "small").split()[0] == answer.name
+        assert await applied(stage, SQL) == stage.trained[SQL]
+        assert len(copies()) == 2
+
+        await stage.edit("small", {"variants": None})
+        assert await applied(stage, "small") == ""
+        assert await applied(stage, SQL) is None
+        assert not copies()
+
+
+@pytest.mark.parametrize("how", ["halfway", "for another base"])
+@simulated
+async def test_the_previous_version_of_a_broken_adapter_answers_also_in_the_next_run(how: str) -> None:
+    async with tuned() as stage:
+        previous, before = stage.trained[SQL], starts(stage)
+        await stage.train(SQL, how)
+        assert await applied(stage, SQL) == previous
+        assert starts(stage) == before
+        await stage.restart("SIGTERM")
+        assert await applied(stage, SQL) == previous
+        statuses = await variant_statuses(stage)
+        assert (statuses[SQL]["state"], statuses[LEGAL]["state"]) == ("Failed", "Ready")
+        await stage.train(SQL, "well")
+        assert await applied(stage, SQL) == stage.trained[SQL]
+
+
+@simulated
+async def test_an_adapter_that_ends_the_engine_is_rolled_back() -> None:
+    async with tuned() as stage:
+        previous = stage.trained[SQL]
+        await stage.train(SQL, "fatal")
+        assert await applied(stage, SQL) == previous
+        assert "previous settings" in (await variant_statuses(stage))[SQL]["message"]
+        await stage.train(SQL, "well")
+        assert await applied(stage, SQL) == stage.trained[SQL]
+
+
+@simulated
+async def test_a_rollback_neither_answers_for_a_new_variant_nor_brings_back_a_removed_one() -> None:
+    async with tuned() as stage:
+        await stage.add_variants("small", "small-new")
+        await stage.remove_variant("small", LEGAL)
+        await stage.edit("small", TYPO | {"source": "./small-tuned.gguf"})
+        assert await applied(stage, "small-new") is None
+        assert await applied(stage, LEGAL) is None
+        assert await applied(stage, SQL) == stage.trained[SQL]
+
+
+@simulated
+async def test_new_files_of_the_base_are_checked_before_one_engine_starts() -> None:
+    async with tuned(minReplicas=1) as stage:
+        before = starts(stage)
+        await stage.export("small", "mv")
+        assert await applied(stage, SQL) == stage.trained[SQL]
+        assert starts(stage) == before + 1
+
+        base = stage.computer.home / "small.gguf"
+        base.write_bytes(header := gguf_header("other", GIB).replace(b"attn_q", b"attn_k"))
+        os.truncate(base, len(header) + GIB)
+        stage.computer.touch(base)
+        assert await applied(stage, SQL) is None
+        assert (await stage.answer("small")).text == "other"
+        assert "no tensor" in (await variant_statuses(stage))[SQL]["message"]
+
+
+@pytest.mark.parametrize("entry", [{"preload": True}, {"minReplicas": 1}])
+@simulated
+async def test_a_restart_has_one_check_one_start_and_one_line(
+    entry: Entry, capsys: pytest.CaptureFixture[str]
+) -> None:
+    async with served(**entry) as stage:
+        await stage.add_variants("small", *(f"small-{number}" for number in range(12)))
+        await applied(stage, "small-0")
+        agents, engines = starts(stage, Agent), starts(stage)
+        capsys.readouterr()
+        await stage.restart("SIGTERM")
+        await asyncio.sleep(60)
+        assert (starts(stage, Agent), starts(stage)) == (agents + 1, engines + 1)
+        assert len(stage.engines("small")[0].adapters) == 12
+        assert capsys.readouterr().out.count("and 7 more: ready") == 1
+
+
+@simulated
+async def test_a_deleted_cache_is_filled_again() -> None:
+    async with tuned() as stage:
+        shutil.rmtree(cache_directory())
+        await stage.crash("small")
+        assert await applied(stage, SQL) == stage.trained[SQL]
+
+
+@pytest.mark.parametrize("entry", [{}, {"command": True}])
+@simulated
+async def test_parameters_start_no_process(entry: Entry) -> None:
+    async with served(**entry) as stage:
+        before = len(stage.computer.children)
+        await stage.edit("small", {"variants": {"seeded": {"overrides": {"seed": 7}}}})
+        await asyncio.sleep(5)
+        assert [(await stage.answer(name)).seed for name in ("seeded", "small")] == [7, None]
+        assert len(stage.computer.children) == before
+
+
+@simulated
+async def test_a_refused_edit_still_removes_a_variant() -> None:
+    async with tuned() as stage:
+        await stage.remove_variant("small", SQL)
+        append(stage, "nonsense: 1\n")
+        assert await applied(stage, SQL) is None
+        assert await applied(stage, LEGAL) == stage.trained[LEGAL]
+
+
+@simulated
+async def test_no_pattern_answers_for_the_variant_of_a_model_that_is_left_out() -> None:
+    async with served() as stage:
+        await stage.edit("chat", {"source": "./missing.gguf"})
+        await stage.add_variants("chat", "chat-sql")
+        append(stage, 'aliases: {"*": small}\n')
+        assert await applied(stage, "anything") == ""
+        assert await applied(stage, "chat-sql") is None
+
+
+def test_the_rules_notice_a_base_that_answers_for_an_adapter(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(gateway_plan.VariantTable, "document", lambda _: {"variants": [{"name": SQL}]})
+    with pytest.raises(Broken, match="its own adapter"):
+        play({"small": {}}, [("add_variants", "small", SQL), ("check",)])
