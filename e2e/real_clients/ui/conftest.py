@@ -23,6 +23,7 @@ SERVICES = (
     "whisper",
 )
 TASKS = {"vectors": "embed", "weigher": "rerank", "whisper": "transcribe"}
+VARIANTS = [{"name": f"tenant-{each}", "defaults": {"seed": each}} for each in range(200)]
 TIMEOUT = 120_000
 """Milliseconds; only a failure takes that long."""
 MANIFESTS = """
@@ -50,6 +51,7 @@ spec:
   model: {{source: {{uri: "pvc://models/{name}"}}, task: {task}}}
   runtime: {{name: {name}}}
   endpoint: {endpoint}
+  variants: {variants}
 """
 
 
@@ -71,7 +73,12 @@ def running(folder: Path) -> Iterator[Served]:
         command = json.dumps([*engine, *flags])
         documents.append(
             MANIFESTS.format(
-                name=name, command=command, gate=gate, endpoint=endpoint, task=TASKS.get(name, "null")
+                name=name,
+                command=command,
+                gate=gate,
+                endpoint=endpoint,
+                task=TASKS.get(name, "null"),
+                variants=json.dumps(VARIANTS if name == "nearby" else []),
             )
         )
     (folder / "all.yaml").write_text("---".join(documents))

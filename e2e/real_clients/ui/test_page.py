@@ -82,6 +82,19 @@ def test_a_model_is_tried_with_the_keyboard_alone(page: Page, folder: Path) -> N
     assert ",ada," in download.value.path().read_text()
 
 
+def test_a_variant_is_found_tried_and_counted(page: Page, folder: Path) -> None:
+    (folder / "nearby").touch()
+    page.locator("#filter").fill("tenant-150")
+    expect(page.locator("#model-count")).to_have_text("1 of 9 models")
+    choose(page, "nearby")
+    expect(page.locator("#variants tbody tr")).to_have_count(200)
+    expect(page.locator("#explanation")).to_contain_text("200 ready")
+    page.locator("#variant").select_option("tenant-150")
+    page.locator("#prompt").fill("Hello")
+    button(page, "Send").click()
+    expect(page.locator("#usage-variants tbody tr")).to_contain_text(["tenant-150"])
+
+
 def test_a_model_is_tried_according_to_its_task(page: Page, folder: Path) -> None:
     prompt, answer = page.locator("#prompt"), page.locator("#answer")
     expect(row(page, "vectors")).to_contain_text("embed")

@@ -8,12 +8,15 @@ from pathlib import Path
 import pytest
 from noctaya_api.quantity import parse_quantity
 from noctaya_cli.cluster.access import SERVICES
+from noctaya_cli.commands import completion
 from noctaya_cli.deploy import following, lookup
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.main import app
+from noctaya_kit import WAIT_SECONDS
 from noctaya_service.weights.listing import ListedFile, ModelListing
 from typer.testing import CliRunner
 
+from ..test_targets import completions
 from . import samples
 from .conftest import TOKEN, Deploy
 from .samples import Object
@@ -101,6 +104,9 @@ def test_the_first_adapter_brings_isolation_and_room(
     api: Store, apply: Deploy, expands: bool, growth: int
 ) -> None:
     api.collections["/apis/storage.k8s.io/v1/storageclasses"][0]["allowVolumeExpansion"] = expands
+    api.objects["/api/v1/namespaces/models/persistentvolumeclaims/qwen-cache"] = {
+        "spec": {"storageClassName": "standard"}
+    }
     apply(BASE)
     spec = specs(api)["qwen"]
     before = parse_quantity(spec["cache"]["size"])
@@ -175,3 +181,13 @@ def test_two_hundred_stay_readable(api: Store, apply: Deploy, world: World, noct
     assert "tenant-198 is damaged" in said
     assert "Nothing is wrong" not in said
     assert "one of the variants of qwen" in noctaya("wake", "sql")
+
+
+def test_completion_offers_variants_where_they_are_taken(
+    api: Store, apply: Deploy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    apply(SQL)
+    kubeconfig = api.kubeconfig(tmp_path)
+    monkeypatch.setattr(completion, "CLUSTER_TIMEOUT", WAIT_SECONDS)
+    assert completions(f"noctaya chat --kubeconfig {kubeconfig} ") == ["qwen", "sql"]
+    assert completions(f"noctaya stop --kubeconfig {kubeconfig} ") == ["qwen"]

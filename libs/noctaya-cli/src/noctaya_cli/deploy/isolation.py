@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Iterator
 
+from noctaya_api.names import LABEL_MONITORING_ACCESS
+
 from noctaya_cli.planner.target import value_at
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.objects import Object, field
@@ -14,10 +16,11 @@ def isolation_notes(services: Iterable[Object], *, gateway_has_keys: bool, from_
     for service in services:
         name, endpoint = service["metadata"]["name"], field(service, "spec", "endpoint")
         has_keys = endpoint.get("authentication") or (gateway_has_keys and not endpoint.get("public"))
+        has_standby = value_at(service, "spec.scaling.standby", "")  # which brings a policy of its own
         if endpoint.get("isolateEngine"):
             isolated.append(name)
-            has_adapters |= any(each.adapter for each in variants_of(service))
-        elif has_keys and not value_at(service, "spec.scaling.standby", ""):  # standby brings the policy
+            has_adapters |= not has_standby and any(each.adapter for each in variants_of(service))
+        elif has_keys and not has_standby:
             exposed.append(name)
     if exposed:
         remedy = "set `isolateEngine: true` under `defaults`" if from_file else "add --isolate-engine"
@@ -30,7 +33,7 @@ def isolation_notes(services: Iterable[Object], *, gateway_has_keys: bool, from_
     if has_adapters:
         yield (
             "note: Prometheus can still read the metrics of an engine with adapters, from a namespace with "
-            "the label serving.noctaya.io/monitoring-access=true"
+            f"the label {LABEL_MONITORING_ACCESS}=true"
         )
     if exposed or isolated:
         yield "note: a NetworkPolicy works only if the cluster's network plugin enforces it"

@@ -320,8 +320,8 @@ def _add_change(
     try:
         if cluster and live and replaces:
             model = with_new_weights(model, live, target, cluster, prune=prune)
-        elif live:
-            model = with_adapter_room(model, live, target)
+        elif cluster and live:
+            model = with_adapter_room(model, live, target, cluster)
         if cluster and not dry_run:
             check_plan(cluster, model, [model.new_runtime] if model.new_runtime else [], live)
     except OptionError as error:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from noctaya_service.weights.adapter_files import Adapter
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.given.lineup import with_named_files
 from noctaya_cli.models.bases import base_repository, base_text, likely_bases, names_gguf
 from noctaya_cli.models.settings.variant import VariantSetting
 from noctaya_cli.planner.spec import ModelSpec
@@ -26,7 +27,8 @@ def on_their_bases(specs: Sequence[ModelSpec], look_up: Callable[[str], ModelSpe
             continue
         names = likely_bases(adapter, {name: each.uri for name, each in models.items()}) or only
         base = models[names[0]] if names else look_up(_named_base(spec, adapter))
-        models[base.name] = replace(base, variants=(*base.variants, VariantSetting(spec.name, spec.uri)))
+        variants = (*base.variants, VariantSetting(spec.name, spec.uri))
+        models[base.name] = with_named_files(replace(base, variants=variants))
     return list(models.values())
 
 

@@ -27,7 +27,7 @@ function variantTable(variants) {
     h(state === "failed" ? "td.bad" : "td", state),
     h(trouble ? "td.cause" : "td.quiet", { title: source }, trouble || source)));
   return h("div.scroll", { id: "variants", tabindex: 0, role: "region", "aria-label": "Variants" },
-    table([["Variant"], ["State"], ["Source or cause", ".cause"]], rows));
+    table([["Variant"], ["State"], ["Source or cause"]], rows));
 }
 
 function phases({ title, seconds, failed, bars, remarks }) {
