@@ -1,15 +1,22 @@
 """Adapters on the command line: `add`, `run`, `remove`, and the searches for models."""
 
+import asyncio
 import os
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 from gguf import GGUFWriter
+from noctaya_cli.control.file import adding_variant
+from noctaya_cli.local.adapters.agent import bring_adapter
+from noctaya_cli.local.sentences import curl_line
 from noctaya_cli.models.bases import likely_bases
 from noctaya_cli.models.file.reading import default_path, read_models_file
 from noctaya_cli.models.file.sources import resolve_source
 from noctaya_cli.models.on_disk.search import models_on_disk
+from noctaya_cli.weights.weights_cache import cache_directory
 from noctaya_model_hub import Hub
 from noctaya_service.weights.adapter_files import Adapter
 from noctaya_small_models.adapters import write_peft_adapter, write_tiny_checkpoint
@@ -81,8 +88,34 @@ def test_an_adapter_on_a_hub_names_its_base(host: Host, hub: Hub, base: Path) ->
 def test_run_puts_adapters_on_one_base(host: Host, base: Path, gguf_adapter: Path) -> None:
     write_peft_adapter(host.folder / "unfinished/checkpoint-500", base)
     assert served(host, "sql", "unfinished") == {"tiny": ["sql", "unfinished"]}
+    assert '"sql"' in curl_line(host.plans("sql")[0], url="http://localhost/v1", keyed=False)
     assert served(host, "a.gguf", "law.gguf") == {"a": ["law"]}
     assert f"`noctaya run MODEL {gguf_adapter}`" in host.refusal("law.gguf")
+
+
+def test_an_argument_has_no_previous_version_from_another_folder(host: Host, base: Path) -> None:
+    write_peft_adapter(host.folder / "other/sql", base, use_dora=True)
+    (first,), (second,) = host.plans("sql"), host.plans("other/sql")
+    assert asyncio.run(bring_adapter(first, "sql")).digest
+    assert asyncio.run(bring_adapter(second, "sql")).previous is None
+
+
+def test_no_run_may_delete_an_added_copy_before_it_reads_the_edit(
+    base: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    refusals = []
+
+    def try_to_be_the_sole_user(*_: object) -> list[object]:
+        (lock,) = cache_directory().glob("adapters-*/.users")
+        code = "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'w'), fcntl.LOCK_EX | fcntl.LOCK_NB)"
+        done = subprocess.run([sys.executable, "-c", code, lock], capture_output=True, text=True, check=False)
+        refusals.append(done.stderr)
+        return []
+
+    noctaya("add tiny")
+    monkeypatch.setattr(adding_variant, "wait_for_runs", try_to_be_the_sole_user)
+    noctaya("add sql")
+    assert "BlockingIOError" in refusals[0]
 
 
 @pytest.mark.parametrize(("adapter", "family"), [("./sql", "vllm"), ("./law.gguf", "llamacpp")])

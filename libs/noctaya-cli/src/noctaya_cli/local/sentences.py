@@ -133,7 +133,10 @@ def curl_line(plan: ServicePlan, *, url: str, keyed: bool) -> str:
     has_command = plan.family == Family.CUSTOM and plan.origin is Origin.MODELS_FILE
     if has_command and family is Family.CUSTOM and not task:
         return f"curl {listing_arguments(url=url, keyed=keyed)}"
-    return f"curl {curl_arguments(plan.name, task, url=url, keyed=keyed, family=family)}"
+    # After `noctaya run ADAPTER`, the base's answer would pass for the adapter's.
+    adapters = list(plan.adapter_sources) if plan.origin is Origin.OPTIONS else []
+    name = adapters[0] if adapters else plan.name
+    return f"curl {curl_arguments(name, task, url=url, keyed=keyed, family=family)}"
 
 
 def _likely_task(words: list[str], family: Family) -> Task | None:
