@@ -96,3 +96,10 @@ def test_an_adapter_of_the_owners_flags_stays_on() -> None:
     members: dict[str, Any] = {"cache_prompt": False}
     set_scales(members, listed, None, {"sql-1"})
     assert members == {"lora": [{"id": 0, "scale": 0.5}], "cache_prompt": False}
+
+
+def test_an_override_beats_a_default_in_another_spelling() -> None:
+    entry = VariantEntry(name="v", defaults={"reasoning_effort": "high"}, overrides={"think": False})
+    members: dict[str, object] = {}
+    Variant(entry).apply(members, b"/v1/chat/completions", "vllm")
+    assert members == {"chat_template_kwargs": {"enable_thinking": False, "thinking": False}}

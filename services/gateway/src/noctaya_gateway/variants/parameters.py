@@ -55,13 +55,12 @@ class Variant:
             self._edits[api, engine] = edits
         defaults, overrides = self._edits[api, engine]
         unset = [edit for edit in defaults if not _has_any(members, edit)]
+        _put_all(members, unset)
         for edit in overrides:
             for place in edit.rivals:
                 holder, key = _find(members, place)
                 holder.pop(key, None)
-        for edit in (*unset, *overrides):
-            for place, value in edit.values.items():
-                put(members, place, value)
+        _put_all(members, overrides)
 
 
 def put(members: Members, place: str, value: object) -> None:
@@ -71,6 +70,12 @@ def put(members: Members, place: str, value: object) -> None:
     holder[key] = value
     if holder is not members:
         put(members, place.partition(".")[0], holder)
+
+
+def _put_all(members: Members, edits: list[Edit]) -> None:
+    for edit in edits:
+        for place, value in edit.values.items():
+            put(members, place, value)
 
 
 def _has_any(members: Members, edit: Edit) -> bool:
