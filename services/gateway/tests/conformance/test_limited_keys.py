@@ -94,6 +94,8 @@ async def test_it_reaches_wakes_and_learns_of_nothing_else(serve: Serve, tmp_pat
         await refused(CHAT, body)
     await refused(CHAT, b'{"model":"sql","x":"%b","model":"secret-base"}' % LONG, named="secret-base")
     await refused(UPLOAD, form(b"secret-base", b"sql"), FORM)
+    await refused(UPLOAD, b" " + form(b"sql"), FORM)
+    await refused(UPLOAD, gzip.compress(form(b"sql"), 0), FORM, GZIP)
     await refused(b"/api/chat", chat("secret-base") + b"\r\n" + form(b"sql"), FORM)
     for path in (b"/generate", b"/v2/models/x/infer", b"/sleep", b"/api/pull", b"/v1/responses/r1/cancel"):
         await refused(path, chat("sql"))

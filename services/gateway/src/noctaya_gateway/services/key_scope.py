@@ -73,7 +73,7 @@ def only_model(request: Request, parts: Sequence[bytes]) -> str:
     if not data:
         return ""
     if _UPLOAD_PATH.match(request.path) and b"form" in media.lower():
-        return _model_in_form(data, media)
+        return _model_in_form(b"".join(parts), media)  # engines don't inflate a form
     if b"multipart" in media.lower():
         raise LimitedKey("a form on this route")
     return _model_in_json(data)
@@ -94,7 +94,7 @@ def _model_in_form(data: bytes, media: bytes) -> str:
     if (form := _FORM_TYPE.fullmatch(media)) is None:
         raise unclear
     pieces = data.split(b"--" + form["boundary"], FIELD_LIMIT + 1)
-    if pieces[0].strip() or pieces[-1].rstrip() != b"--":
+    if pieces[0] not in (b"", b"\r\n") or pieces[-1].rstrip() != b"--":
         raise unclear
     models = []
     for field in pieces[1:-1]:
