@@ -75,6 +75,7 @@ class UpstreamConnection(asyncio.Protocol):
     Attributes:
         address: where it leads.
         adapters: what llama-server has listed on this connection, if it was asked.
+        engine: the program that has named itself on this connection, if it was asked.
         blocked: the backend takes no more bytes for now.
         is_direct: no proxy stands between this gateway and the server.
         had_data: bytes have come since its reader last cleared this.
@@ -86,8 +87,8 @@ class UpstreamConnection(asyncio.Protocol):
         "_before", "_body", "_complete", "_extra", "_final_head", "_head_bytes", "_head_only", "_headers",
         "_heard", "_interims", "_keep", "_on_gone", "_on_idle", "_parser", "_pattern", "_reading_paused",
         "_reason", "_receiver", "_request", "_secure", "_sent", "_status", "_switched", "_transport",
-        "_unparsed", "_until_pattern", "_written", "adapters", "address", "blocked", "had_data",
-        "idle_since", "is_direct", "served",
+        "_unparsed", "_until_pattern", "_written", "adapters", "address", "blocked", "engine",
+        "had_data", "idle_since", "is_direct", "served",
     )  # fmt: skip
 
     def __init__(
@@ -102,6 +103,7 @@ class UpstreamConnection(asyncio.Protocol):
         self.is_direct = is_direct
         self.served = 0
         self.adapters: Sequence[Any] | None = None
+        self.engine = ""
         self.idle_since = 0.0
         self._on_idle = on_idle
         self._on_gone = on_gone

@@ -1,8 +1,9 @@
 """The engine's side of a request that is written anew for its replica, by the table of that moment.
 
-Replicas of two revisions have different adapters, so each replica says what it has. vLLM and SGLang refuse a
-name that they lack. llama-server takes any number for an adapter, so it is first asked for its list, on the
-request's own connection: an address may lead to another process a moment later.
+Replicas of two revisions have different adapters, or even engines, so each is first asked for a list. That
+happens once on each connection, since an address may lead to another process a moment later. llama-server
+lists its adapters, because it takes any number for one. vLLM and SGLang refuse an adapter that they lack, so
+their list of models only has to show that they are the table's engine.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ import msgspec
 from noctaya_gateway.backends.json_client import LARGEST_RESPONSE
 from noctaya_gateway.bodies.remote_request import rewrite_form
 from noctaya_gateway.client.wire import without
-from noctaya_gateway.errors import BackendUnavailable, BadRequest, GatewayError
+from noctaya_gateway.errors import BadRequest, GatewayError
 from noctaya_gateway.exchange.tokens.request import engine_path
 from noctaya_gateway.exchange.upstream import Owner, Upstream
 from noctaya_gateway.exchange.variant_choice import current_variant, missing_adapter, only_counts
@@ -36,7 +37,6 @@ if TYPE_CHECKING:
 
 _MOST_LISTS: Final = 3
 """A server that closes the connection after each list is not asked for ever."""
-_TAKE_ANY_NAME: Final = (LLAMACPP, SGLANG)
 _FRAMING: Final = (b"content-length", b"transfer-encoding")
 
 
@@ -69,7 +69,6 @@ class VariantUpstream(Upstream):
 
     def forward(self, address: Address) -> None:
         """Send the request to `address`, unless it is clear that its adapter is not there."""
-        names = self._service.names
         try:
             variant = current_variant(self._choice, self._service, self._path)
         except GatewayError as error:
@@ -77,11 +76,8 @@ class VariantUpstream(Upstream):
             return
         adapter = None if variant is None or only_counts(self._path) else variant.adapter
         self._folders = () if adapter is None else adapter.folders
-        self._lists_left = _MOST_LISTS if self._sets_scales else 0
-        catalogue = self._service.models.catalogue
-        found = "" if catalogue is None else catalogue.engine
-        is_other_engine = found != names.engine and found in _TAKE_ANY_NAME
-        if adapter is not None and (is_other_engine or not adapter.folders):
+        self._lists_left = _MOST_LISTS
+        if adapter is not None and not adapter.folders:
             self._look_elsewhere(address)
         else:
             super().forward(address)
@@ -96,12 +92,14 @@ class VariantUpstream(Upstream):
         if self._transaction.request.safe or not self._transaction.body.received:
             super().reached(connection)
             return
-        if self._lists_left and connection.adapters is None:
+        if self._lists_left and self._needs_list(connection):
             self._ask_for_list(connection)
             return
         listed = connection.adapters or ()
         chosen = adapters.find_listed(listed, self._folders) if listed else None
-        if self._folders and self._service.names.engine == LLAMACPP and chosen is None:
+        engine = self._service.names.engine
+        is_suited = chosen is not None if engine == LLAMACPP else connection.engine == engine
+        if self._folders and not (engine and is_suited):
             connection.close()
             self._look_elsewhere(connection.address)
             return
@@ -113,11 +111,17 @@ class VariantUpstream(Upstream):
             return
         super().reached(connection, parts)
 
+    def _needs_list(self, connection: UpstreamConnection) -> bool:
+        if self._sets_scales:
+            return connection.adapters is None
+        return bool(self._folders) and not connection.engine
+
     def _ask_for_list(self, connection: UpstreamConnection) -> None:
         passing = self._transaction.request.passing
         keys = (line for line in passing if line.partition(b":")[0].lower() in CREDENTIAL_HEADERS)
         host = urlsplit(self._service.settings.backend_url).netloc.encode()
-        lines = (b"GET /lora-adapters HTTP/1.1", b"Host: " + host, b"User-Agent: noctaya-gateway", *keys)
+        path = b"/lora-adapters" if self._sets_scales else b"/v1/models"
+        lines = (b"GET %b HTTP/1.1" % path, b"Host: " + host, b"User-Agent: noctaya-gateway", *keys)
         self._lists_left -= 1
         self._is_listing = True
         self.connection = connection
@@ -180,8 +184,6 @@ class VariantUpstream(Upstream):
         is_stored = not self._transaction.body.received and status == 200 and _is_json(headers)
         if self._is_listing or is_refusal or is_stored:
             self._held = _Held(status, reason, headers, bytearray())
-        elif self._folders and not self._sets_scales and (b"Server", b"llama.cpp") in headers:
-            self._owner.failed(BackendUnavailable("The replica's engine can't apply this adapter."))
         else:
             super().upstream_head(status, reason, headers, filtered)
 
@@ -191,12 +193,10 @@ class VariantUpstream(Upstream):
             super().upstream_data(data)
             return
         held.body.extend(data)
-        if len(held.body) <= LARGEST_RESPONSE:
-            return
-        self._held = None
         if self._is_listing:
-            self._owner.failed(BackendUnavailable("The model server's list of adapters is too long."))
-        else:
+            del held.body[LARGEST_RESPONSE:]  # vLLM lists every version that it has ever loaded
+        elif len(held.body) > LARGEST_RESPONSE:
+            self._held = None
             self._pass_on(held)
 
     def upstream_end(self, trailers: Sequence[Header], by_closing: bool = False) -> None:
@@ -227,7 +227,8 @@ class VariantUpstream(Upstream):
                 super().upstream_end(())
             return
         connection.adapters = adapters.read_listed(bytes(held.body))
-        if connection.adapters is None:
+        connection.engine = adapters.engine_of(bytes(held.body))
+        if self._needs_list(connection):
             self._lists_left = 0
         self._connect(connection.address)  # the pool hands out the connection that it got last
 

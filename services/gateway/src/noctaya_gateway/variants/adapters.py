@@ -35,6 +35,7 @@ _PATHS: Final = {
 _CHOICE: Final = re.compile(r"(?:^|_)loras?(?:_|$)", re.IGNORECASE)
 _UNSET: Final = (b"null", b"[]", b'""')
 _LACKS: Final = re.compile(rb"does not exist|could not be loaded|never been loaded|LoRA is not enabled")
+_OWNER: Final = re.compile(rb'"owned_by":\s*"(\w+)"')
 
 
 class ListedAdapter(msgspec.Struct):
@@ -73,6 +74,12 @@ def _refusal(name: str) -> BadRequest:
 def says_it_lacks(error: bytes, folder: str) -> bool:
     """Tell whether vLLM or SGLang has refused a request because it does not have the adapter."""
     return folder.encode() in error and _LACKS.search(error) is not None
+
+
+def engine_of(models: bytes) -> str:
+    """Name the engine by the beginning of its answer to `GET /v1/models`; empty if that does not say."""
+    owner = _OWNER.search(models)
+    return owner[1].decode() if owner else ""
 
 
 def read_listed(document: bytes) -> list[ListedAdapter] | None:

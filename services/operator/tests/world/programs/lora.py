@@ -31,7 +31,7 @@ class Vllm:
             raise Exit(1, "ValueError: VLLM_LORA_RESOLVER_CACHE_DIR must be set to a valid directory")
 
     def pages(self) -> dict[str, object]:
-        return _model_list(self._names, self.paths)
+        return _model_list("vllm", self._names, self.paths)
 
     def choose(self, path: str, members: Object) -> list[Adapter]:
         """Raises Refused, or Exit if the request kills the engine."""
@@ -74,7 +74,7 @@ class LlamaCpp:
         listed = [
             {"id": each, "path": path, "scale": self._scales[each]} for each, path in self.paths.items()
         ]
-        return _model_list(self._names, {}) | {"/lora-adapters": listed}
+        return _model_list("llamacpp", self._names, {}) | {"/lora-adapters": listed}
 
     def choose(self, path: str, members: Object) -> list[Adapter]:
         asked = () if path == "/v1/messages" else members.get("lora", ())
@@ -91,7 +91,7 @@ class Sglang:
         self._names = names
 
     def pages(self) -> dict[str, object]:
-        return _model_list(self._names, self.paths)
+        return _model_list("sglang", self._names, self.paths)
 
     def choose(self, path: str, members: Object) -> list[Adapter]:
         _, _, name = members.get("model", "").partition(":")
@@ -112,6 +112,6 @@ def _read(container: Container, path: str) -> File:
     raise Exit(1, f"failed to load the LoRA adapter {path}")
 
 
-def _model_list(names: list[str], adapters: dict[str, str]) -> dict[str, object]:
+def _model_list(engine: str, names: list[str], adapters: dict[str, str]) -> dict[str, object]:
     entries = [{"id": name} for name in names] + [{"id": name, "parent": names[0]} for name in adapters]
-    return {"/v1/models": {"object": "list", "data": entries}}
+    return {"/v1/models": {"object": "list", "data": [entry | {"owned_by": engine} for entry in entries]}}
