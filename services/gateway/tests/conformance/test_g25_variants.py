@@ -61,6 +61,11 @@ def play_vllm(backend: FakeBackend, base: str, *folders: str) -> None:
     backend.script = script
 
 
+def play_sglang(backend: FakeBackend, base: str) -> None:
+    backend.script = answer
+    backend.documents["/v1/models"] = {"data": [{"id": base, "owned_by": "sglang"}]}
+
+
 def play_llamacpp(backend: FakeBackend, *folders: str) -> None:
     backend.script = answer
     backend.documents["/lora-adapters"] = [
@@ -94,6 +99,7 @@ async def engines(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Ser
         rig.describe("vllm", models=["vllm", "own"], aliases=["S*"])
         play_vllm(rig.backends["vllm"], "vllm", "sql-1", "sql-2", "own")
         play_llamacpp(rig.backends["llama"], "other-1", "poet-1")
+        play_sglang(rig.backends["sglang"], "sglang")
         await rig.gateway.start()
         await rig.set_healthy(**dict.fromkeys(tables, True))
         await rig.shows_context({"vllm": 99})
@@ -200,6 +206,20 @@ async def test_g25_refusals(
     assert (reply.status, len(engines.backends[service].calls)) == (status, before)
 
 
+@pytest.mark.parametrize("flaw", ["compressed", "indented", "file"])
+async def test_g25_a_form_with_an_unclear_model_is_refused(engines: ServicesRig, flaw: str) -> None:
+    form = b'--x\r\nContent-Disposition: form-data; name="model"\r\n\r\nsql\r\n--x--\r\n'
+    data, *headers = {
+        "compressed": (gzip.compress(form, 0), (b"Content-Encoding", b"gzip")),
+        "indented": (b" " + form,),
+        "file": (form.replace(b'"model"', b'"model"; filename="model"'),),
+    }[flaw]
+    reply = await engines.gateway.ask(
+        target=b"/v1/audio/transcriptions", body=data, headers=[FORM, *headers], host=b"vllm.test"
+    )
+    assert reply.status == 400
+
+
 async def test_g25_no_header_chooses_an_adapter(engines: ServicesRig) -> None:
     header = "x-amzn-sagemaker-adapter-identifier"
     await engines.gateway.ask(
@@ -263,6 +283,43 @@ async def test_g25_each_replica_of_a_rollout_gets_its_own_numbers(
     assert await numbers("b") == [{2}, {1}]
 
 
+async def test_g25_a_replica_of_another_engine_gets_no_adapters_request(
+    serve: Serve, backends: Callable[..., FakeBackend]
+) -> None:
+    rig, new = serve(), backends()
+    old = await rig.add("base", variants=table("vllm", adapter("sql", "sql-1")))
+    await new.start()
+    rig.describe("base", backendEndpoints=[old.endpoint, new.endpoint])
+    play_vllm(old, "base", "sql-1")
+    play_sglang(new, "base")
+    await rig.gateway.start()
+    await rig.shows("base", ready_endpoints=2)
+    for _ in range(4):
+        assert (await rig.gateway.ask(body=body("sql", messages=[]))).status == 200
+    assert (len(old.calls), len(new.calls)) == (4, 0)
+
+
+@pytest.mark.parametrize("with_pattern", ["base", "other"])
+async def test_g25_a_removed_adapters_name_is_refused_until_declared(serve: Serve, with_pattern: str) -> None:
+    rig = serve()
+    await rig.add("base", hosts=["base.test"], variants=table("llamacpp", adapter("sql", "sql-1")))
+    await rig.add("other")
+    rig.describe(with_pattern, aliases=["*"])
+    await rig.gateway.start()
+    await rig.set_healthy(base=True, other=True)
+
+    async def statuses(name: str) -> set[int]:
+        hosts = (b"all.test", b"base.test")
+        return {(await rig.gateway.ask(body=chat(name), host=host)).status for host in hosts}
+
+    rig.describe("base", models=["plain"], variants={})
+    await lists(rig, "plain")
+    assert [await statuses(name) for name in ("sql", "sql:latest", "any")] == [{404}, {404}, {200}]
+    rig.describe("base", models=["sql"])
+    await lists(rig, "sql")
+    assert await statuses("sql") == {200}
+
+
 async def test_g25_a_waiting_request_follows_the_table(serve: Serve, tmp_path: Path) -> None:
     log, database = tmp_path / "log", tmp_path / "usage.sqlite"
     with log.open("wb") as stdout:
@@ -296,7 +353,8 @@ async def test_g25_a_waiting_request_follows_the_table(serve: Serve, tmp_path: P
 async def test_g25_a_fallback_takes_parameters_but_no_adapter(serve: Serve) -> None:
     rig = serve()
     variants = table("vllm", FAST, adapter("sql", "sql-1"))
-    await rig.add("base", healthy=False, models=["base"], fallback="spare", variants=variants)
+    base = await rig.add("base", healthy=False, models=["base"], fallback="spare", variants=variants)
+    play_vllm(base, "base", "sql-1")
     spare = await rig.add("spare", models=["spare"], variants=table("llamacpp", adapter("poet", "poet-1")))
     play_llamacpp(spare, "poet-1")
     await rig.gateway.start()

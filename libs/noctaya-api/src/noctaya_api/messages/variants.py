@@ -45,9 +45,6 @@ class VariantTable(_Message):
 
     engine: str = Field(default="", description="The runtime's family, which says how to ask for an adapter.")
     variants: tuple[VariantEntry, ...] = ()
-    declared: tuple[_Name, ...] = Field(
-        default=(), description="Names from the owner's flags that the service's other names don't include."
-    )
     had_adapters: bool = Field(
         default=False, description="Whether a replica may still have the adapter of a removed variant."
     )

@@ -92,7 +92,7 @@ class ModelList:
         elif self.catalogue is not None:
             self.catalogue = _only_declared(self.catalogue, names)
         self._backend_url = backend_url
-        self._use(names)
+        self._use(names.after(self.names))
 
     def describe(self, description: ModelDescription, *, remote: bool = False) -> None:
         """Use another description. A provider is never asked, so its model is denied nothing."""
@@ -256,7 +256,7 @@ def _only_declared(catalogue: Catalogue, names: ModelNames) -> Catalogue:
     """Leave out the engine's names for the adapters of variants, also those of earlier versions."""
     if not names.has_adapters:
         return catalogue
-    declared = {*names.served, *names.listed, *names.of_flags}
+    declared = {*names.served, *names.listed}
     entries = {
         name: entry
         for name, entry in catalogue.entries.items()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 import json
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import filterfalse
 
@@ -25,6 +25,7 @@ quoted = json.JSONEncoder(ensure_ascii=False).encode
 
 CHECK_PATHS = frozenset((b"/", b"/health", b"/v1/health", b"/ping"))
 """Where load balancers and uptime checks ask by default."""
+MOST_REMOVED = 1000
 UNREAD_TABLE = VariantTable(had_adapters=True)
 """Stands for a table of variants that has not come yet. Any unknown name may be an adapter's."""
 
@@ -81,6 +82,8 @@ class ModelNames:
     """The only names of the main model in the lists of models; empty for all. The others still answer."""
     table: VariantTable | None = field(default=None, hash=False)
     """None for a service without variants."""
+    removed: tuple[str, ...] = ()
+    """The names that its adapters have had since this gateway started, the latest first."""
 
     @cached_property
     def variants(self) -> dict[str, Variant]:
@@ -103,10 +106,20 @@ class ModelNames:
         adapters = ((name, each.adapter) for name, each in self.variants.items() if each.adapter)
         return {folder: name for name, adapter in adapters for folder in adapter.folders}
 
-    @property
-    def of_flags(self) -> tuple[str, ...]:
-        """The further names that the owner has given the engine in its flags."""
-        return () if self.table is None else self.table.declared
+    def after(self, former: ModelNames) -> ModelNames:
+        """Return these names with the adapters that have been removed. Their clients may still be asking."""
+        had = (name for name, variant in former.variants.items() if variant.adapter)
+        removed = tuple(name for name in (*had, *former.removed) if name not in self.variants)
+        table = VariantTable() if removed and self.table is None else self.table
+        return replace(self, table=table, removed=removed[:MOST_REMOVED])
+
+    def is_removed(self, asked: str) -> bool:
+        """Tell whether `asked` was an adapter's name, and has not been given to anything else."""
+        return not self.declares(asked) and asked.removesuffix(LATEST) in self.removed
+
+    def is_of_variant(self, asked: str) -> bool:
+        """Tell whether `asked` is or was a variant's name, which must not reach the engine as it is."""
+        return self.variant(asked) is not None or self.is_removed(asked)
 
     def variant(self, asked: str) -> Variant | None:
         """Find the variant that a client calls `asked`. No pattern takes it in another letter case."""
@@ -142,7 +155,7 @@ class ModelNames:
 
         own = [name for name in (*self.own, *self.listed) if name not in self.learned]
         for_main = _in_both_spellings(dict.fromkeys((*own, *filterfalse(is_pattern, self.aliases)), main))
-        learned = models((*self.learned, *self.of_flags))
+        learned = models(self.learned)
         # A variant keeps its name until its replica is known.
         variants = _in_both_spellings({name: name for name in self.variants})
         if self.served:
@@ -181,7 +194,9 @@ class ModelNames:
 
     def knows(self, asked: str) -> bool:
         """Whether `asked` is one of the service's names, or matches one of its patterns."""
-        return asked in self._engine_names or self._patterns.match(asked) is not None
+        if asked in self._engine_names:
+            return True
+        return self._patterns.match(asked) is not None and not self.is_removed(asked)
 
     def knows_in_any_case(self, asked: str) -> bool:
         """Tell the same as `knows`, but without regard to letter case, as Ollama does."""

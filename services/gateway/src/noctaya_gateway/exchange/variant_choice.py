@@ -44,7 +44,7 @@ def choose_variant(transaction: Transaction, service: Service) -> bool:
     if names.has_adapters and transaction.key is None:
         service.admin_routes.check(request, names.ids)
     in_url = transaction.answer.client_model or query_model(request.target)
-    is_rewritten = names.has_adapters or names.variant(in_url) is not None
+    is_rewritten = names.has_adapters or names.is_of_variant(in_url)
     if request.upgrade and is_rewritten:
         raise UseHttp("Variants and models with adapters take no WebSocket.")  # its messages are not read
     if not _may_run_model(request, service):
@@ -54,7 +54,7 @@ def choose_variant(transaction: Transaction, service: Service) -> bool:
     if not body.whole:
         if not (is_rewritten or body.names_model(within=body.largest_read)):
             return False
-        if not (is_rewritten or names.variant(_name_so_far(transaction))):
+        if not (is_rewritten or names.is_of_variant(_name_so_far(transaction))):
             return True
         if max(request.content_length, body.received) > body.largest_read:
             raise RequestTooLarge(body.largest_read)
@@ -62,12 +62,12 @@ def choose_variant(transaction: Transaction, service: Service) -> bool:
     try:
         choice = _read_choice(transaction)
     except (BadRequest, RequestTooLarge):
-        if is_rewritten or names.variant(_name_so_far(transaction)):
+        if is_rewritten or names.is_of_variant(_name_so_far(transaction)):
             raise
         return True  # the engine judges it, as without variants
     if in_url and not names.knows_in_any_case(choice.asked):
         choice.asked = in_url
-    if names.has_adapters or names.variant(choice.asked):
+    if names.has_adapters or names.is_of_variant(choice.asked):
         _adopt(choice, transaction, service)
     return True
 
@@ -159,6 +159,8 @@ def _read_choice(transaction: Transaction) -> Choice:
         headers = [(name, value) for name, _, value in (line.partition(b":") for line in request.passing)]
         for name, value in headers:
             if name.lower() == b"content-type" and (boundary := FORM_BOUNDARY.match(value.strip())):
+                if is_coded(headers):
+                    raise BadRequest("This model takes no compressed form.")
                 return Choice(_name_so_far(transaction), path, boundary=boundary[1])
         if is_coded(headers):
             parts = inflate(parts, PLAIN_LIMIT)
@@ -181,6 +183,8 @@ _decode_name = msgspec.json.Decoder(str | None).decode
 def _adopt(choice: Choice, transaction: Transaction, service: Service) -> None:
     """Check a choice before anything is woken, and hold its JSON plain and in one piece."""
     request, body, names = transaction.request, transaction.body, service.names
+    if choice.boundary and not choice.asked:  # its name may be in a field that can't be read
+        raise BadRequest("The form needs a text field `model`.")
     variant = current_variant(choice, service, choice.path)
     if names.has_adapters:
         request.passing = without(request.passing, CHOICE_HEADERS)

@@ -192,11 +192,11 @@ class ServiceTable:
         (self._catching.add if document.catch_all else self._catching.discard)(document.key)
 
     def _learn(self, service: Service) -> None:
-        """Route the names that the engine of `service` lists now."""
+        """Route the names that the engine of `service` lists now, and keep removed ones from patterns."""
         if self._services.get(service.key) is service:
             names, catalogue = service.names, service.models.catalogue
-            spellings = dict.fromkeys((*names.learned, *map(names.for_engine, names.learned)))
-            self._names.learn(service.key, tuple(spellings))
+            spellings = (*names.learned, *map(names.for_engine, names.learned), *names.removed)
+            self._names.learn(service.key, tuple(dict.fromkeys(spellings)))
             self._ollama_version = (catalogue and catalogue.ollama_version) or self._ollama_version
 
     def _remove(self, key: str) -> Service | None:
