@@ -249,9 +249,10 @@ async def test_adapters_come_from_a_volume_and_with_a_secret_that_is_late(cache:
 
 
 @pytest.mark.release
+@pytest.mark.parametrize("engine", ["vllm", "llamacpp"])
 @simulated
-async def test_the_last_adapter_leaves_nothing_behind() -> None:
-    async with serving() as world:
+async def test_the_last_adapter_leaves_nothing_behind(engine: str) -> None:
+    async with serving(engine) as world:
         await edit(world)
         assert (await world.ask(model="sql")).status == 404
         await assert_answers(world)

@@ -44,7 +44,9 @@ def with_variants(snapshot: S) -> S:
     variants = plan.service.spec.variants
     template = template_of(snapshot.objects.get(plan.names.backend))
     had_adapters = any(map(launch_id, (template, *engines(snapshot.pods))))
-    if not (variants or had_adapters) or WITHOUT_VARIANTS.search(plan.defaults.images.gateway):
+    # An own gateway stays after the last variant, since it remembers the names of removed adapters.
+    is_read = any(names.ANNOTATION_READS_VARIANTS in annotations_of(pod) for pod in snapshot.gateway_pods)
+    if not (variants or had_adapters or is_read) or WITHOUT_VARIANTS.search(plan.defaults.images.gateway):
         return snapshot
 
     own_names = {plan.names.service, *plan.engine.models}
