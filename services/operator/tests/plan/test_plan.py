@@ -119,6 +119,7 @@ def test_the_first_fault_in_the_order_of_the_steps_is_told() -> None:
 
 
 STANDBY_FILES = ("ConfigMap team/chat-standby", StepReason.DELETE_STANDBY_FILES)
+ADAPTERS = ("ConfigMap team/chat-adapters", StepReason.APPLY_ADAPTERS)
 
 
 def left_over(gateways: int, **spec: object) -> list[tuple[str, StepReason]]:
@@ -133,13 +134,18 @@ def test_l4_what_several_gateways_needed_goes_with_them() -> None:
         ("Secret team/chat-demand-auth", StepReason.DELETE_DEMAND_AUTHENTICATION),
         STANDBY_FILES,
         ("NetworkPolicy team/chat-backend", StepReason.DELETE_NETWORK_POLICY),
+        ADAPTERS,
     ]
-    assert left_over(2, cache={"prewarm": True}, endpoint={"isolateEngine": True}) == [STANDBY_FILES]
+    assert left_over(2, cache={"prewarm": True}, endpoint={"isolateEngine": True}) == [
+        STANDBY_FILES,
+        ADAPTERS,
+    ]
 
 
 def test_a_job_goes_when_prewarming_is_switched_off_but_the_claim_stays() -> None:
     assert left_over(2, cache={"strategy": "None"}, endpoint={"isolateEngine": True}) == [
         STANDBY_FILES,
+        ADAPTERS,
         ("Job team/chat-prewarm", StepReason.DELETE_PREWARM_JOB),
     ]
 
