@@ -132,4 +132,4 @@ def _state(
         return VariantState.READY, ""
     if cause := engines.support.refusal(newest) or engines.failure:
         return VariantState.FAILED, cause
-    return VariantState.PENDING, "the engine restarts to load its adapter"
+    return VariantState.PENDING, "its adapter waits for an update of the engine"

@@ -62,7 +62,7 @@ class Process(ABC):
         self.signal(SIGKILL)
         return self.wait(START_SECONDS)
 
-    def await_ready(self, probe: Callable[[], httpx.Response]) -> None:
+    def await_ready(self, probe: Callable[[], httpx.Response], *, within: float = START_SECONDS) -> None:
         """Wait until a request succeeds. Raises ChildFailed when the process ends first."""
 
         def ready() -> bool:
@@ -73,7 +73,7 @@ class Process(ABC):
             finally:
                 self.check_running()  # also after a success: another process may have the port
 
-        until(ready, within=START_SECONDS, what=f"{self.name} is ready", seen=self.last_words, every=0.05)
+        until(ready, within=within, what=f"{self.name} is ready", seen=self.last_words, every=0.05)
 
     def output(self) -> str:
         """Everything that it has written since this start."""
@@ -126,12 +126,14 @@ class Child(Process):
 P = TypeVar("P", bound=Process)
 
 
-def start_server(start: Callable[[], P], probe: Callable[[], httpx.Response]) -> P:
+def start_server(
+    start: Callable[[], P], probe: Callable[[], httpx.Response], *, within: float = START_SECONDS
+) -> P:
     """A server that is ready. `start` picks free ports, and is called again if one was taken meanwhile."""
     for _ in range(PORT_TRIES):
         child = start()
         try:
-            child.await_ready(probe)
+            child.await_ready(probe, within=within)
         except BaseException as error:
             child.kill()
             if not (isinstance(error, ChildFailed) and any(text in child.output() for text in PORT_TAKEN)):
