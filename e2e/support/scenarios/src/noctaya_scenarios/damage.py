@@ -141,10 +141,10 @@ class ServedModel:
         return self.hub.repository("org/model", {"model.gguf": file}, commit=True)
 
 
-def llama_cpp(scene: Scene, *, is_upstream: bool = False) -> str:
+def llama_cpp(scene: Scene, *, is_upstream: bool = False, **changes: Any) -> str:
     """Apply the quickstart's runtime with an accelerator. `is_upstream` mounts llama.cpp's own program."""
     (example,) = load_objects(REPOSITORY / "examples/quickstart/runtime.yaml")
-    spec = merged(example["spec"], {"vendor": "nvidia"})
+    spec = example["spec"] | {"vendor": "nvidia"} | changes
     return scene.runtime(spec=merged(spec, _mounted_llama_server()) if is_upstream else spec)
 
 

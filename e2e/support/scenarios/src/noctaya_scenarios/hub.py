@@ -13,6 +13,8 @@ from noctaya_scenarios.scene import Scene
 
 IMAGE: Final = "noctaya.invalid/noctaya/model-hub:0.11.0"
 HTTP_PORT, CDN_PORT, S3_PORT = 8080, 8081, 8082
+_TLS: Final = httpx.create_ssl_context()
+"""Without it, httpx would load the certificates again for each call."""
 
 
 class Hub:
@@ -51,7 +53,7 @@ class Hub:
 
     def _call(self, method: str, path: str, **body: Any) -> Any:
         url = f"{self._control}/{path}"
-        response = httpx.request(method, url, json=body or None, trust_env=False, timeout=120)
+        response = httpx.request(method, url, json=body or None, trust_env=False, timeout=120, verify=_TLS)
         assert response.is_success, response.text
         return response.json()
 
