@@ -131,6 +131,15 @@ def test_only_the_adapter_that_needs_the_token_gets_it(api: Store, apply: Deploy
     assert api.writes == []
 
 
+def test_keep_takes_no_secret_to_the_server_of_a_new_adapter(api: Store, apply: Deploy) -> None:
+    api.objects[f"{SECRETS}/mine"] = {"kind": "Secret", "metadata": {"name": "mine"}, "data": {}}
+    text = SQL + "      own: oci://ours.example.com/own:1\n"
+    apply(text, "--secret=mine")
+    apply(text + "      law: modelscope://acme/law-lora\n", "--keep")
+    variants = specs(api)["qwen"]["variants"]
+    assert [each["name"] for each in variants if "secretRef" in each["adapter"]] == ["sql", "own"]
+
+
 def test_what_cant_work_is_refused_before_any_write(api: Store, apply: Deploy, deploy: Deploy) -> None:
     assert "can't read the adapter of law from this machine" in apply(SQL + "      law: ./law", code=1).stderr
     assert "a LoRA adapter for Qwen/Qwen3-8B" in deploy(uri="hf://acme/sql-lora").stderr

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from gguf import GGUFWriter
+from noctaya_cli.commands.options import service_or_model
 from noctaya_cli.control.file import adding_variant
 from noctaya_cli.local.adapters.agent import bring_adapter
 from noctaya_cli.local.sentences import curl_line
@@ -71,6 +72,21 @@ def test_add_finds_the_base_and_a_bad_adapter_changes_nothing(host: Host, base: 
     assert default_path().read_text() == text
     assert "\n  sql " in noctaya("list")
     noctaya("remove sql")
+    assert bases() == {}
+
+
+def test_add_says_what_a_gguf_adapter_lacks(gguf_adapter: Path) -> None:
+    noctaya("add a.gguf")
+    assert "name it with --base. The file has a." in noctaya("add law.gguf", code=1)
+    gguf_adapter.write_bytes(gguf_adapter.read_bytes()[:-3])
+    assert "can't be read" in noctaya("add law.gguf --base a", code=1)
+
+
+def test_commands_take_no_variant_for_the_model_with_its_label(host: Host) -> None:
+    default_path().parent.mkdir(parents=True)
+    default_path().write_text(f"models: {{a-1: {{source: {host.folder}/a.gguf, variants: {{A_1: ./sql}}}}}}")
+    assert [service_or_model(name) for name in ("A_1", "a_1:latest", "A-1")] == ["A_1", "A_1", "a-1"]
+    noctaya("remove A_1:latest")
     assert bases() == {}
 
 

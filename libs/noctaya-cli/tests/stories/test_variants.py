@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -9,6 +10,8 @@ from pathlib import Path
 
 import pytest
 from noctaya_cli.local.plan import gateway_plan
+from noctaya_cli.local.reload.reloader import LONG_SETTLE_TIME
+from noctaya_cli.local.service import LocalService
 from noctaya_cli.weights.weights_cache import cache_directory
 from noctaya_kit.simulation.processes import simulated
 
@@ -72,6 +75,27 @@ async def test_retraining_fails_no_request_and_leaves_no_folder(entry: Entry) ->
         assert await applied(stage, "small") == ""
         assert await applied(stage, SQL) is None
         assert not copies()
+
+
+@simulated
+async def test_a_request_waits_if_the_gateway_still_reaches_the_former_engine(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    close, is_closing = LocalService.close, asyncio.Event()
+
+    async def close_late(service: LocalService) -> None:
+        is_closing.set()
+        await asyncio.sleep(5)
+        await close(service)
+
+    async with tuned() as stage:
+        with monkeypatch.context() as patch:
+            patch.setattr(LocalService, "close", close_late)
+            await stage.train(SQL, "well")
+            await is_closing.wait()
+        await asyncio.sleep(2)
+        answer = await stage.answer(SQL)
+        assert answer.adapter == stage.trained[SQL], answer
 
 
 @pytest.mark.parametrize("how", ["halfway", "for another base"])
@@ -188,3 +212,15 @@ def test_the_rules_notice_a_base_that_answers_for_an_adapter(monkeypatch: pytest
     monkeypatch.setattr(gateway_plan.VariantTable, "document", lambda _: {"variants": [{"name": SQL}]})
     with pytest.raises(Broken, match="its own adapter"):
         play({"small": {}}, [("add_variants", "small", SQL), ("check",)])
+
+
+@simulated
+async def test_a_half_saved_file_gives_no_adapters_name_to_the_base() -> None:
+    async with tuned() as stage:
+        file = stage.computer.models_file
+        whole = file.read_text()
+        file.write_text(re.sub(rf"adapter\W+[\w./-]*{SQL}[\w.]*", "defaults: {seed: 1}", whole))
+        assert file.read_text() != whole
+        stage.computer.touch(file)
+        await asyncio.sleep(0.9 * LONG_SETTLE_TIME)
+        assert (await stage.answer(SQL)).adapter == stage.trained[SQL]

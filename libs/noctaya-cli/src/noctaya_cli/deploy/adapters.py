@@ -29,11 +29,19 @@ _LOOKUPS_AT_ONCE: Final = 8
 _REVISION_LENGTH: Final = 16
 
 
-def with_adapters(spec: ModelSpec, cluster: Reader | None, namespace: str, live: Object | None) -> ModelSpec:
+def with_adapters(
+    spec: ModelSpec, cluster: Reader | None, namespace: str, live: Object | None, *, keeps_secret: bool
+) -> ModelSpec:
     """Ask each adapter's source. One that doesn't answer stays as the service has it. Raises ClusterError."""
     if not spec.adapters:
         return spec
     sources = [_as_model(spec, uri) for uri in spec.adapters]
+    if keeps_secret:
+        trusted = _servers_with_secret(spec, live)
+        sources = [
+            each if server_of(each.uri, each.endpoint) in trusted else replace(each, secret="")
+            for each in sources
+        ]
     secrets: dict[str, Object | None] = {}
     for name in set(map(_secret_name, sources)):
         with suppress(NotAllowed):
@@ -92,6 +100,15 @@ def _as_model(spec: ModelSpec, uri: str) -> ModelSpec:
     if server_of(uri, "") == server_of(spec.uri, ""):
         return replace(spec, uri=uri)
     return replace(spec, uri=uri, endpoint=spec.adapters[uri].endpoint, endpoint_is_kept=False)
+
+
+def _servers_with_secret(spec: ModelSpec, live: Object | None) -> set[tuple[str, str, str]]:
+    """Find the servers that an earlier run has given the Secret of `--secret` to."""
+    servers = {server_of(spec.uri, spec.endpoint)}
+    for uri, variant in _stored(live).items():
+        if value_at(variant, "adapter.secretRef.name", "") == spec.secret:
+            servers.add(server_of(uri, value_at(variant, "adapter.endpoint", "")))
+    return servers
 
 
 def _secret_name(source: ModelSpec) -> str:

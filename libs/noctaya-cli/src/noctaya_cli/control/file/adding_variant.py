@@ -22,8 +22,9 @@ from noctaya_cli.control.file.adding import (
 )
 from noctaya_cli.control.file.following import command_for, wait_for_runs
 from noctaya_cli.errors import IsAdapter, ModelUnavailable, OptionError
-from noctaya_cli.local.adapters.agent import bring_adapter
+from noctaya_cli.local.adapters.agent import bring_adapter, keeping_adapters
 from noctaya_cli.local.plan.loading import hold_weights
+from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.local.runs import Run
@@ -107,24 +108,29 @@ def _add_variant(
             )
         return with_variant(text, base.name, name, source)
 
-    after = editor.preview(change)
-    result = _bring(after, name)
-    say(f"{name}: {source}")
-    say(f"  an adapter for {base.name}, of rank {result.rank}, {decimal(result.size)}")
-    if result.message:
-        say(f"  note: {result.message}")
-    editor.save(change)
-    outcome = "is up to date in" if name in before.bases else "was added to"
-    say(f"{name} {outcome} {path}")
-    _report_runs(path, base.service, result, say=say)
+    plan = _plan_base(editor.preview(change), name)
+    with keeping_adapters(plan):
+        result = asyncio.run(bring_adapter(plan, name))
+        if result.cause:
+            raise OptionError(f"{name} can't run on {base.name}: {result.message}")
+        say(f"{name}: {source}")
+        say(f"  an adapter for {base.name}, of rank {result.rank}, {decimal(result.size)}")
+        if result.message:
+            say(f"  note: {result.message}")
+        editor.save(change)
+        outcome = "is up to date in" if name in before.bases else "was added to"
+        say(f"{name} {outcome} {path}")
+        _report_runs(path, base.service, result, say=say)
 
 
 def _read_adapter(located: Located) -> Adapter:
     try:
-        adapter = recognise(read_contents(located.model).listing)
+        listing = read_contents(located.model).listing
     except (ModelUnavailable, OSError) as error:
         raise OptionError(f"{located.label}: {error}") from error
-    if adapter is None:
+    if (adapter := recognise(listing)) is None:
+        if damage := listing.damaged.get(listing.model_file):
+            raise OptionError(f"{located.label} can't be read: {damage}")
         raise OptionError(
             f"{located.label} is no LoRA adapter, so it can't be a variant; add a model without --base, "
             "under a name of its own"
@@ -156,6 +162,8 @@ def _likely_base(file: ModelsFile, adapter: Adapter) -> Entry:
     subject = f"this is a LoRA adapter for {base_text(adapter)}"
     if names:
         raise OptionError(f"{subject}; choose with --base among {listed(names)}")
+    if sources and not adapter.base:
+        raise OptionError(f"{subject}; name it with --base. The file has {listed(list(sources))}.")
     repository = "" if adapter.is_gguf else base_repository(adapter)
     first = command_for(file.path, f"add hf://{repository}" if repository else "add MODEL")
     raise OptionError(
@@ -171,17 +179,14 @@ def _check_free(file: ModelsFile, name: str, base: Entry) -> None:
         raise OptionError(f"a model or an alias has the name {name}; choose another --name")
 
 
-def _bring(file: ModelsFile, name: str) -> AdapterResult:
-    """Fetch and check a variant's newest adapter. A base that is here stays as it is. Raises OptionError."""
+def _plan_base(file: ModelsFile, name: str) -> ServicePlan:
+    """Plan a variant's model, and download it unless it is here. Raises OptionError."""
     environment = os.environ | base_environment(Path(sys.executable).parent)
     (plan,) = plan_entry(file, file.bases[name], environment, newest=False)
     hold_weights([plan])
     if plan.weights and not is_complete(plan.weights):
         download_weights(plan.weights)
-    result = asyncio.run(bring_adapter(plan, name))
-    if result.cause:
-        raise OptionError(f"{name} can't run on {file.bases[name].name}: {result.message}")
-    return result
+    return plan
 
 
 def _report_runs(path: Path, service: str, result: AdapterResult, *, say: Callable[[str], None]) -> None:

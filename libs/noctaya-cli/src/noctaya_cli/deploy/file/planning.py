@@ -221,7 +221,7 @@ def plan_file(
         name, live = written.name, services.get(written.name)
         lasts[name] = last = _last_options(name, live, target) if live else None
         spec = keeping(last, written) if last and keep else written
-        spec = with_adapters(spec, cluster, namespace, live)
+        spec = with_adapters(spec, cluster, namespace, live, keeps_secret=spec.secret != written.secret)
         result.sharing.extend((*adapter_notes(spec, live), *_taken_names(spec, services, asked.gateway)))
         try:
             if live:

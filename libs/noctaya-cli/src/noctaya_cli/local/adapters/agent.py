@@ -3,8 +3,8 @@
 import asyncio
 import os
 import tempfile
-from collections.abc import Callable, Sequence
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -25,17 +25,25 @@ _RETRY_LIMIT: Final = "10s"
 Results = dict[str, AdapterResult]
 
 
+@contextmanager
+def keeping_adapters(plan: ServicePlan) -> Iterator[None]:
+    """Keep runs from deleting a plan's adapters, as they would those that their file doesn't name yet."""
+    base = plan.adapter_base
+    assert base is not None
+    with closing(Folders(base.directory)) as folders:
+        with suppress(OSError):  # the agent reports a cache that can't be written
+            hold(base.directory, plan.adapters_label)
+            folders.open()
+        yield
+
+
 async def bring_adapter(plan: ServicePlan, name: str) -> AdapterResult:
     """Bring the newest version of a variant's adapter, which a run of this plan then serves."""
     base = plan.adapter_base
     assert base is not None
     if base.support.obstacle:
         return AdapterResult(name=name, cause=Cause.UNSUPPORTED, message=base.support.obstacle)
-    with closing(Folders(base.directory)) as folders:
-        with suppress(OSError):  # the agent reports a cache that can't be written
-            hold(base.directory, plan.adapters_label)
-            folders.open()
-        results = await bring_adapters(base, [plan.adapter_sources[name]], update=True)
+    results = await bring_adapters(base, [plan.adapter_sources[name]], update=True)
     return results[name]
 
 

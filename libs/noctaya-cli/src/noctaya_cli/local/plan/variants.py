@@ -84,9 +84,7 @@ def _plan_base(
     family, location = Family(plan.family), _locate_base(plan, service, here)
     if Path(plan.container.command[0]).name in CONTAINER_PROGRAMS:
         support = replace(support, obstacle=_IN_CONTAINER)
-    # An entry remembers the last good version of each name, which must not answer for another file's variant.
-    owner = os.path.realpath(here.models_file) if here.models_file else plan.namespace
-    identity = [owner, plan.name, family, location.uri, support.base_name]
+    identity = [_owner(plan, service, here), plan.name, family, location.uri, support.base_name]
     return AdapterBase(
         directory=cache_directory() / f"adapters-{short_digest(identity, 16)}",
         location=location,
@@ -94,6 +92,16 @@ def _plan_base(
         version=(here.build or installed_build(family, os.environ)).version,
         support=support,
     )
+
+
+def _owner(plan: ServicePlan, service: LLMService, here: Provisions) -> object:
+    """Say whose variants these are. A name's last good version must not answer for another's variant."""
+    if here.models_file:
+        return os.path.realpath(here.models_file)
+    if here.build is None:  # a manifest's
+        return plan.namespace
+    # Arguments are named after their folders, and many of those are called `final`.
+    return sorted(variant.adapter.uri for variant in service.spec.variants if variant.adapter)
 
 
 def _locate_base(plan: ServicePlan, service: LLMService, here: Provisions) -> Location:

@@ -152,8 +152,10 @@ def needs_restart(started: Sequence[ServicePlan], now: Sequence[ServicePlan]) ->
     return found
 
 
-def _variant_names(plans: Sequence[ServicePlan]) -> set[str]:
-    return {variant.name for plan in plans for variant in plan.variants}
+def _variant_fields(plans: Sequence[ServicePlan]) -> set[tuple[str, str]]:
+    """List each variant's fields. One that a half-saved file leaves without `adapter` would be the base."""
+    variants = (variant for plan in plans for variant in plan.variants)
+    return {(variant.name, field) for variant in variants for field in variant.manifest()}
 
 
 class _Edit(NamedTuple):
@@ -339,7 +341,7 @@ class Reloader:
         changes = compare(self._services.plans, edit.plans)
         loses_keys_line = edit.options.keeps_file_keys and not self.options.keeps_file_keys
         lost_files = self._applied.files.keys() - self._seen.files.keys()
-        lost_variants = _variant_names(self._services.plans) - _variant_names(edit.plans)
+        lost_variants = _variant_fields(self._services.plans) - _variant_fields(edit.plans)
         return any((changes.removed, changes.unlocked, loses_keys_line, lost_files, lost_variants))
 
     def _read_grants(self) -> tuple[Grants, Grants]:
