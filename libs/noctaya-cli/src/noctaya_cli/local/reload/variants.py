@@ -112,7 +112,10 @@ class Variants:
             return
         self._reported = inputs
         report = report_variants(served.variants, results, engines)
-        entries = tuple(self._for_clients(each, served) for each in report.table.variants)
+        entries = report.table.variants
+        if running.adapters != served.adapters:
+            entries = tuple(map(_as_coming, entries))
+        entries = tuple(self._for_clients(each, served) for each in entries)
         table = report.table.model_copy(update={"variants": entries})
         if running.adapters and not table.has_adapters:
             table = table.model_copy(update={"had_adapters": True})
@@ -198,7 +201,7 @@ class Variants:
     def _for_clients(self, entry: VariantEntry, plan: ServicePlan) -> VariantEntry:
         """Clients are not told where an adapter lies, and don't wait for one while the run stops."""
         adapter = entry.adapter
-        if adapter is None or not adapter.message:
+        if adapter is None or not (adapter.message or adapter.coming):
             return entry
         source = plan.adapter_sources[entry.name].source.uri
         changes: dict[str, object] = {"message": adapter.message.replace(source, Path(source).name)}
@@ -216,6 +219,13 @@ class Variants:
         for kind, text in describe_changes(self._logged, self._statuses, remarks):
             self._say(kind, text)
         self._logged, self._logging = self._statuses, None
+
+
+def _as_coming(entry: VariantEntry) -> VariantEntry:
+    """Let requests wait. The gateway may learn of the next engine's folders before the former leaves."""
+    if entry.adapter is None or not entry.adapter.folders:
+        return entry
+    return entry.model_copy(update={"adapter": entry.adapter.model_copy(update={"coming": True})})
 
 
 def _folders_of(plan: ServicePlan) -> set[str]:
