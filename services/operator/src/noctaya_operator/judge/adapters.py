@@ -20,8 +20,8 @@ from noctaya_operator.plan.adapter_record import Base, Batch
 from noctaya_operator.plan.download import JobState, failure_message, job_state, last_report
 from noctaya_operator.snapshot import FrontendSnapshot, engines, pods_of
 
-START_WITHIN: Final = timedelta(minutes=3)
-"""A Job that has not started by then makes way for the next, and is tried again later."""
+_START_WITHIN: Final = timedelta(minutes=3)
+_NODE_WITHIN: Final = timedelta(minutes=10)
 
 
 def job_of(batch: Batch | None, snapshot: FrontendSnapshot) -> Object | None:
@@ -30,7 +30,15 @@ def job_of(batch: Batch | None, snapshot: FrontendSnapshot) -> Object | None:
     return job if batch and annotations_of(job).get(names.ANNOTATION_ADAPTERS) == batch.id else None
 
 
-def batch_results(batch: Batch, snapshot: FrontendSnapshot) -> dict[str, AdapterResult] | None:
+def start_deadline(batch: Batch, base: Base, snapshot: FrontendSnapshot) -> datetime:
+    """Find when a Job that has not started makes way for the next, to be tried again later."""
+    if any(task.source.parsed().claim for task in batch.tasks[:1]):
+        return batch.since + _START_WITHIN  # the other adapters don't need this claim
+    may_await_node = base.cache and pods_of(job_of(batch, snapshot), snapshot.pods)
+    return batch.since + (_NODE_WITHIN if may_await_node else _START_WITHIN)
+
+
+def batch_results(batch: Batch, base: Base, snapshot: FrontendSnapshot) -> dict[str, AdapterResult] | None:
     """Read the results by name; None while they are to come. A task without one goes into the next batch."""
     job = job_of(batch, snapshot)
     pod = next(iter(pods_of(job, snapshot.pods)), {})
@@ -47,7 +55,7 @@ def batch_results(batch: Batch, snapshot: FrontendSnapshot) -> dict[str, Adapter
         return None
     elif refusal := _missing_claim(pod, [task.source for task in batch.tasks[:1]]):
         why = refusal
-    elif snapshot.now - batch.since < START_WITHIN:
+    elif snapshot.now < start_deadline(batch, base, snapshot):
         return None
     elif pod:
         why = diagnose_pod(pod, container=names.CONTAINER_PREWARM).message

@@ -43,6 +43,8 @@ class Setback:
     tries: int = 1
     retry_at: datetime | None = None
     """None if only an edit helps."""
+    awaits_wake: bool = False
+    """Whether the next try also waits for a replica, so that it rents no node for a sleeping model."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -53,11 +53,14 @@ def render_adapter_job(plan: ServicePlan, base: Base, batch: Batch) -> Object:
 
     pod = pod_at_cache(plan) | {"restartPolicy": "Never"}
     pod |= {"containers": [container], "volumes": [volume for volume, _ in mounts]}
-    if any(source.parsed().claim for source in sources):
-        # A replica may have the same claim, which perhaps only one node can mount.
+    claims = {source.parsed().claim for source in sources} - {""}
+    of_replicas = claims & {plan.source.claim} if base.cache else claims
+    if of_replicas:  # perhaps only one node can mount them
         pod["affinity"] = beside_the_weights(plan) | pod.get("affinity", {})
     elif plan.cache is None:
-        pod.pop("nodeSelector", None)  # a check is no reason to rent an accelerator
+        # A check is no reason to rent an accelerator.
+        pod.pop("nodeSelector", None)
+        pod.pop("tolerations", None)
     job = manifest(
         plan.names.adapter_job,
         labels=backend_selector(plan),

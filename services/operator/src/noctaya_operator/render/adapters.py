@@ -96,6 +96,12 @@ def fetches_adapters(deployment: Object) -> bool:
     return any(volume["name"] == _OWN_VOLUME for volume in template_of(deployment)["spec"].get("volumes", ()))
 
 
+def checks_on_any_node(job: Object) -> bool:
+    """Tell whether this is an adapters' Job that mounts neither a cache nor a claim."""
+    volumes = template_of(job)["spec"].get("volumes", ())
+    return fetches_adapters(job) and not any("persistentVolumeClaim" in volume for volume in volumes)
+
+
 def adapter_agent(plan: ServicePlan, args: Iterable[str], mounts: Iterable[Mount]) -> Object:
     """Render a container that runs the agent's `adapters`."""
     return {

@@ -15,7 +15,7 @@ from noctaya_operator.defaults import PodTemplates
 from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.kube.pods import devices_of
 from noctaya_operator.plan.prewarm import has_download, only_resolves
-from noctaya_operator.render.adapters import fetches_adapters
+from noctaya_operator.render.adapters import checks_on_any_node, fetches_adapters
 from noctaya_operator.render.agent_containers import reaches_hub
 from noctaya_operator.render.backend import REPLACE
 from noctaya_operator.render.limits import within_limits
@@ -55,7 +55,7 @@ def _with_layers(obj: Object, templates: PodTemplates) -> Object:
             return _merged(obj, templates.scaler)
         case names.CONTAINER_PREWARM:
             inherited = [Layer(layer.source, _for_prewarm(layer.template)) for layer in templates.engine]
-            if only_resolves(obj):
+            if only_resolves(obj) or checks_on_any_node(obj):
                 inherited = list(map(_on_any_node, inherited))
             return _merged(_merged(obj, templates.prewarm), inherited)
     if has_download(obj):

@@ -17,16 +17,20 @@ _MOST_WITHOUT_CACHE: Final = 50
 """About as many results fit a termination message. Without a cache, the rest would be downloaded again."""
 _MAX_SOURCE_BYTES: Final = 80_000
 """The order is a variable, which Linux limits to 128 KiB."""
+_FOR_THE_OWNER: Final = frozenset({Cause.NOT_FOUND, Cause.NOT_AUTHORISED, Cause.BAD_SETTINGS, Cause.NO_SPACE})
+"""Causes that last until somebody mends them."""
 
 
-def due_tasks(base: Base, requests: Mapping[str, Task], *, serves: bool, now: datetime) -> Iterator[Task]:
-    """Yield what a Job should do now. `serves` says whether a replica has loaded the model."""
+def due_tasks(
+    base: Base, requests: Mapping[str, Task], *, serves: bool, now: datetime, is_asleep: bool = False
+) -> Iterator[Task]:
+    """Yield what a Job should do now. `serves` says whether a replica has loaded this base with adapters."""
     for version in base.versions:
         if version.presence is Presence.THERE:
             continue
         holds_a_start = version.presence is Presence.UNSURE and not serves
         is_retry = version.setback is not None and not holds_a_start
-        if not is_retry or _is_due(version.setback, now):
+        if not is_retry or _is_due(version.setback, now, is_asleep=is_asleep):
             yield Task(
                 name=version.name,
                 source=version.source,
@@ -38,7 +42,7 @@ def due_tasks(base: Base, requests: Mapping[str, Task], *, serves: bool, now: da
         check = base.checks.get(name)
         if check is None or check.request != task.request:
             yield task
-        elif _is_due(check.setback, now):
+        elif _is_due(check.setback, now, is_asleep=is_asleep):
             yield replace(task, is_retry=True)
 
 
@@ -109,8 +113,13 @@ def _setback(result: AdapterResult, before: Setback | None, now: datetime) -> Se
         message=result.message[:MAX_MESSAGE] or cause.value,
         tries=earlier + 1,
         retry_at=now + pause if cause.may_pass else None,
+        awaits_wake=cause in _FOR_THE_OWNER and pause.total_seconds() >= MAX_RETRY_DELAY,
     )
 
 
-def _is_due(setback: Setback | None, now: datetime) -> bool:
-    return setback is not None and setback.retry_at is not None and setback.retry_at <= now
+def _is_due(setback: Setback | None, now: datetime, *, is_asleep: bool) -> bool:
+    if setback is None or setback.retry_at is None:
+        return False
+    if setback.awaits_wake and is_asleep:
+        return False
+    return setback.retry_at <= now

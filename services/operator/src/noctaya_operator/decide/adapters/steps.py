@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from typing import NamedTuple
 
 from noctaya_api import names
@@ -24,7 +25,7 @@ from noctaya_operator.decide.adapters.folders import deletion_time, with_losses,
 from noctaya_operator.decide.update.jobs import brings
 from noctaya_operator.decide.weights import Backend, WeightsDecision, claim_lost_at
 from noctaya_operator.decide.writes import Verb, Write, owned
-from noctaya_operator.judge.adapters import START_WITHIN, batch_results, job_of, loaded_replicas
+from noctaya_operator.judge.adapters import batch_results, job_of, loaded_replicas, start_deadline
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, uid_of
 from noctaya_operator.kube.pods import container_status, state_of, template_of
 from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Batch, Launch, Presence, Task, launch_id
@@ -118,6 +119,13 @@ def _replicas(key: str, record: AdapterRecord, snapshot: Snapshot) -> list[Objec
     return [pod for pod in engines(snapshot.pods) if launch_id(pod) not in {"", *others}]
 
 
+def _deletion_time(key: str, record: AdapterRecord, snapshot: Snapshot) -> datetime | None:
+    """Only replicas that load on demand delay it. A folder that a replica's flags name is not retired."""
+    naming = {name for name, launch in record.launches.items() if launch.folders}
+    loading = [pod for pod in _replicas(key, record, snapshot) if launch_id(pod) not in naming]
+    return deletion_time(record.bases[key], loading, snapshot.now)
+
+
 def _serves(key: str, record: AdapterRecord, snapshot: Snapshot) -> bool:
     return any(pod in loaded_replicas(snapshot) for pod in _replicas(key, record, snapshot))
 
@@ -126,8 +134,14 @@ def _due(revision: _Revision, record: AdapterRecord, snapshot: Snapshot) -> list
     key = revision.adapters.key
     if key not in record.bases:
         return []
-    serves = _serves(key, record, snapshot)
-    return list(due_tasks(record.bases[key], revision.adapters.requests, serves=serves, now=snapshot.now))
+    tasks = due_tasks(
+        record.bases[key],
+        revision.adapters.requests,
+        serves=_serves(key, record, snapshot),
+        is_asleep=not loaded_replicas(snapshot),
+        now=snapshot.now,
+    )
+    return list(tasks)
 
 
 def _with_base(record: AdapterRecord, key: str, base: Base) -> AdapterRecord:
@@ -136,7 +150,7 @@ def _with_base(record: AdapterRecord, key: str, base: Base) -> AdapterRecord:
 
 def _with_results(record: AdapterRecord, snapshot: Snapshot) -> AdapterRecord:
     batch = record.batch
-    if batch is None or (results := batch_results(batch, snapshot)) is None:
+    if batch is None or (results := batch_results(batch, record.bases[batch.base], snapshot)) is None:
         return record
     base = record.bases[batch.base]
     serves = _serves(batch.base, record, snapshot)
@@ -233,7 +247,7 @@ def _next_batch(record: AdapterRecord, ready: Mapping[str, _Revision], snapshot:
         if tasks:
             return Batch(base=key, since=now, tasks=first_batch(tasks, record.bases[key]))
     for key, base in record.bases.items():
-        time = deletion_time(base, _replicas(key, record, snapshot), now)
+        time = _deletion_time(key, record, snapshot)
         if time is not None and time <= now and _plan_for(key, base, ready):
             is_running = running is not None and (running.base, running.tasks) == (key, ())
             return running if is_running else Batch(base=key, since=now)
@@ -293,8 +307,8 @@ def _backend(adapters: AdapterPlan, record: AdapterRecord, snapshot: Snapshot) -
 
 
 def _next_look(record: AdapterRecord, snapshot: Snapshot) -> float | None:
-    now = snapshot.now
-    times = [record.batch.since + START_WITHIN if record.batch else None]
+    now, batch = snapshot.now, record.batch
+    times = [start_deadline(batch, record.bases[batch.base], snapshot) if batch else None]
     for key, base in record.bases.items():
-        times += [*retry_times(base), deletion_time(base, _replicas(key, record, snapshot), now)]
+        times += [*retry_times(base), _deletion_time(key, record, snapshot)]
     return soonest(*((time - now).total_seconds() for time in times if time is not None and time > now))
