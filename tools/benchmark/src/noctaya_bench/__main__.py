@@ -49,6 +49,9 @@ MEASURES: Final = {
     "S9": "busy_week:measure",
     "A1": "agent_sessions:measure",
     "A2": "long_conversation:measure",
+    "L1": "adapters:new_adapter",
+    "L2": "adapters:wake",
+    "L3": "adapters:eight_at_once",
     "P1": "json_requests:cost",
     "P2": "event_streams:cost",
     "P3": "json_requests:latency",
@@ -86,6 +89,7 @@ SUBJECTS: Final[dict[str, str | tuple[str, ...]]] = {
     "gateway": "P",
     "busy": "B",
     "agents": "A",
+    "adapters": "L",
     "keda": "K",
     "nodes": "N",
     "operator": "O",
@@ -124,7 +128,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     """Refuses at once what would make the run fail later."""
     parser = argparse.ArgumentParser(prog="noctaya_bench", description=__doc__)
     parser.add_argument(
-        "subject", nargs="?", choices=tuple(SUBJECTS), help="default: all but agents, busy, cluster and nodes"
+        "subject", nargs="?", choices=tuple(SUBJECTS), help="default: all but adapters, agents, busy, cluster and nodes"
     )
     parser.add_argument("--quick", action="store_true", help="shorter and fewer rounds")
     parser.add_argument("--only", type=measure_names, metavar="P1,P2", help="instead of a subject")
