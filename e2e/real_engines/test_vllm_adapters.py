@@ -51,7 +51,7 @@ def answers_alone(base: Path, folder: Path) -> dict[str, Answer | None]:
         try:
             return {name: ask(http, name) for name in (BASE, *SEEDS)}
         finally:
-            engine.kill()
+            engine.stop(grace=60)  # SIGKILL would leave its core running
 
 
 class Judge:
