@@ -6,10 +6,12 @@ from pathlib import Path
 
 import httpx
 import pytest
+from noctaya_cli.main import app
 from noctaya_cli.weights.weights_cache import InUse, list_entries, remove_entry
 from noctaya_kit import eventually
 from noctaya_model_hub import Hub, running_hub
 from noctaya_small_models.adapters import write_peft_adapter, write_tiny_checkpoint
+from typer.testing import CliRunner
 
 from .running import MESSAGES, Run, manifests_of
 
@@ -57,6 +59,8 @@ async def test_an_awake_vllm_takes_adapters_and_the_next_run_needs_no_hub(
     await eventually(is_retrained, every=0.5)
     await eventually(lambda: "variant sql: a new version answers" in run.output)
     assert run.events("process_started") == starts
+    usage = CliRunner(env={"XDG_STATE_HOME": str(run.directory)}).invoke(app, ["usage", "sql", "--local"])
+    assert "`noctaya usage base` counts it" in usage.stderr
     assert first.is_dir(), "vLLM may load it again"
     (entry,) = list_entries(weights_cache)
     assert (entry.source, entry.complete) == ("pvc://models/base (adapters of base)", True)

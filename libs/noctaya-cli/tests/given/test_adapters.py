@@ -109,6 +109,14 @@ def test_run_puts_adapters_on_one_base(host: Host, base: Path, gguf_adapter: Pat
     assert f"`noctaya run MODEL {gguf_adapter}`" in host.refusal("law.gguf")
 
 
+def test_the_advice_to_take_a_gguf_covers_the_adapter(host: Host, base: Path) -> None:
+    for program in (host.folder / "bin").iterdir():
+        program.unlink()
+    host.install("llama-server")
+    assert "convert_lora_to_gguf.py" in host.refusal("sql")
+    assert "convert_lora_to_gguf.py" not in host.refusal("tiny")
+
+
 def test_an_argument_has_no_previous_version_from_another_folder(host: Host, base: Path) -> None:
     write_peft_adapter(host.folder / "other/sql", base, use_dora=True)
     (first,), (second,) = host.plans("sql"), host.plans("other/sql")

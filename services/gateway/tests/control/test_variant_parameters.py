@@ -86,6 +86,7 @@ def test_mistakes_and_gaps_are_named() -> None:
         "model can be set only by the client",
         "top_p must be a number from 0 to 1",
     ]
+    assert parameter_problems({"num_predict": 5})[0].endswith("did you mean max_tokens?")
     assert unmapped(["temperature", "presence_penalty"], "llamacpp") == {
         "/v1/messages": ("presence_penalty",)
     }

@@ -97,6 +97,13 @@ _KINDS: Final = {
     **dict.fromkeys(("logit_bias", "metadata", "audio", "prediction", "web_search_options"), _OBJECT),
     **_BEYOND_OPENAI,
 }
+_OTHER_NAMES: Final = {
+    **dict.fromkeys(("num_predict", "n_predict"), "max_tokens"),
+    "enable_thinking": "think",
+    "format": "response_format",
+    "stop_sequences": "stop",
+}
+"""What other APIs call a parameter, where the spelling doesn't lead to it."""
 _OF_THE_CLIENT: Final = ("model", "messages", "stream", "stream_options")
 
 
@@ -107,14 +114,15 @@ def parameter_problems(parameters: Mapping[str, object]) -> list[str]:
         if name in _OF_THE_CLIENT:
             problems.append(f"{name} can be set only by the client")
         elif name not in _KINDS:
-            close = difflib.get_close_matches(str(name), _KINDS, n=1)
-            advice = (
-                f"did you mean {close[0]}?" if close else "use think or a member of OpenAI's chat request"
-            )
-            problems.append(f"{name} is no parameter; {advice}")
+            problems.append(f"{name} is no parameter; {_advice(str(name))}")
         elif not _KINDS[name].fits(value):
             problems.append(f"{name} must be {_KINDS[name].words}")
     return problems
+
+
+def _advice(name: str) -> str:
+    close = difflib.get_close_matches(_OTHER_NAMES.get(name, name), _KINDS, n=1)
+    return f"did you mean {close[0]}?" if close else "use think or a member of OpenAI's chat request"
 
 
 def _same(*names: str) -> dict[str, str]:

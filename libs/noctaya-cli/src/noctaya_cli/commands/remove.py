@@ -49,9 +49,11 @@ def _from_file(given: Path | None, names: Sequence[str], place: Place) -> None:
     from noctaya_cli.control.file.removing import find_entry, remove_entries, remove_variants  # noqa: PLC0415
     from noctaya_cli.models.file.editing import Editor  # noqa: PLC0415
     from noctaya_cli.models.file.reading import default_path, read_models_file  # noqa: PLC0415
+    from noctaya_cli.models.naming import name_meant  # noqa: PLC0415
     from noctaya_cli.models.settings.kinds import suggestion  # noqa: PLC0415
 
     file = read_models_file(given) if given else Editor(default_path()).preview(lambda text: text)
+    names = [name_meant(name, file.bases) or name for name in names]
     variants = [name for name in file.bases if name in names]
     found = {name: find_entry(file, name) for name in names if name not in variants}
     missing, cluster = [name for name, entry in found.items() if entry is None], None

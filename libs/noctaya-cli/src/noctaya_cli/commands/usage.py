@@ -138,7 +138,7 @@ def _sources(
     place: Place, query: Query, *, everywhere: bool, current: bool
 ) -> tuple[list[tuple[str, UsageReport]], ClusterControl | None]:
     """This machine's reports with their titles, and the cluster to ask. At least one of them is there."""
-    from noctaya_cli.control.choice import NO_RUN, local_controls  # noqa: PLC0415
+    from noctaya_cli.control.choice import NO_RUN, find_base, local_controls  # noqa: PLC0415
     from noctaya_cli.control.local_usage import HERE, current_usage, machine_usage, run_title  # noqa: PLC0415
     from noctaya_cli.views.usage.report import UsageReport  # noqa: PLC0415
 
@@ -165,6 +165,9 @@ def _sources(
         return ([], cluster) if _is_in(cluster, query.service) else (here, None)
     if here or cluster is not None:
         return here, cluster
+    if query.service is not None and (found := find_base(place, query.service)):
+        base = found[1].name
+        raise ClusterError(f"{query.service} is a variant of {base}, so `noctaya usage {base}` counts it")
     if current:
         raise ClusterError(f"no run serves {query.service}" if runs else NO_RUN)
     if query.service is not None:

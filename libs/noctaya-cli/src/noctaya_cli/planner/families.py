@@ -160,6 +160,8 @@ def _installed(spec: ModelSpec, found: dict[Family, Model], target: Target) -> l
         whole = [file for file in others if splits or not is_shard(file)]
         example = _file_of(contents, whole[0]) if whole else "hf://ORG/NAME-GGUF:Q4_K_M"
         lines.append(f"Or give {either(usable, target)} {what}, as in {example}")
+        if spec.has_adapters and model.format is not Format.GGUF:
+            lines.append("Its adapters must then be GGUF too; llama.cpp's convert_lora_to_gguf.py does that.")
     raise OptionError("\n".join(lines))
 
 

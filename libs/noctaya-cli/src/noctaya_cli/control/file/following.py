@@ -15,6 +15,7 @@ from noctaya_cli.errors import OptionError
 from noctaya_cli.local.runs import Run, read_runs
 from noctaya_cli.models.file.reading import ModelsFile, default_path, read_models_file
 from noctaya_cli.models.file.sources import EntryModels, Located, former_names
+from noctaya_cli.models.naming import name_meant
 
 TIMEOUT: Final = 30.0
 """Seconds that a run gets to follow an edit."""
@@ -28,12 +29,20 @@ def runs_of(path: Path) -> list[Run]:
 
 
 def known_service(name: str) -> str | None:
-    """The service for a model's name, if the default models file or the run of any models file has it."""
+    """Find the service for a model's name, in the default models file or that of any run.
+
+    A variant's name stands for itself, although it may have the label of a model.
+    """
     runs = [run.state for run in read_runs() if run.state.models_file]
     known = {each.name: each.name for run in runs for each in run.services}
+    variants: list[str] = []
     for path in dict.fromkeys([*(Path(run.models_file) for run in runs), default_path()]):
         with suppress(OptionError):
-            known |= {distinct_label(name): service for name, service in _names_in(read_models_file(path))}
+            file = read_models_file(path)
+            variants += file.bases
+            known |= {distinct_label(name): service for name, service in _names_in(file)}
+    if variant := name_meant(name, variants):
+        return variant
     labels = map(distinct_label, (name, re.sub("(?i):latest$", "", name)))
     return next((known[each] for each in labels if each in known), None)
 
