@@ -128,7 +128,10 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     """Refuses at once what would make the run fail later."""
     parser = argparse.ArgumentParser(prog="noctaya_bench", description=__doc__)
     parser.add_argument(
-        "subject", nargs="?", choices=tuple(SUBJECTS), help="default: all but adapters, agents, busy, cluster and nodes"
+        "subject",
+        nargs="?",
+        choices=tuple(SUBJECTS),
+        help="default: all but adapters, agents, busy, cluster and nodes",
     )
     parser.add_argument("--quick", action="store_true", help="shorter and fewer rounds")
     parser.add_argument("--only", type=measure_names, metavar="P1,P2", help="instead of a subject")
