@@ -9,7 +9,7 @@ from noctaya_operator.kube.objects import Object
 
 from world.outside import Outside
 from world.search.cases import answers_as_written
-from world.search.manifests import adapters_of, field
+from world.search.manifests import SERVICES, adapters_of, field
 from world.search.record import Broken, Record, Request, Rest, VariantVisit, Visit
 
 Findings = Iterator[tuple[str, object]]
@@ -65,7 +65,7 @@ def answers_as_reported(visit: Visit, variant: VariantVisit) -> Findings:
     if variant.status.get("state") == "Ready":
         if answer.ok and not _is_as_written(variant, entry):
             yield "4. an adapter is Ready, and an older version answers", answer
-    elif variant.is_good and answers_as_written(visit):
+    elif variant.is_good and answers_as_written(visit) and not name_is_taken(visit, variant):
         yield "1. a good adapter doesn't arrive", answer
 
 
@@ -75,6 +75,14 @@ def answers_as_reported(visit: Visit, variant: VariantVisit) -> Findings:
 def spec_is_refused(visit: Visit) -> bool:
     """A spec that is refused is not applied in part. The status says that it is refused."""
     return visit.status.get("phase") == "Degraded" and visit.update.get("state") != "RolledBack"
+
+
+def name_is_taken(visit: Visit, variant: VariantVisit) -> bool:
+    """An older model behind your LLMGateway has a variant of this name, and the status says so."""
+    older = SERVICES[0]
+    if visit.name == older or not visit.status.get("gateway"):
+        return False
+    return variant.name in adapters_of(visit.manifests[older])
 
 
 def folders_may_be_needed(rest: Rest) -> bool:
