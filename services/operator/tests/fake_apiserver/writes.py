@@ -172,7 +172,8 @@ class Writer:
         if "generation" in live["metadata"] and _desired(new) != _desired(live):
             metadata["generation"] = live["metadata"]["generation"] + 1
         key = Key(target.namespace, target.name)
-        if metadata.get("deletionTimestamp") and not metadata.get("finalizers"):
+        is_held = metadata.get("finalizers") or metadata.get("deletionGracePeriodSeconds")
+        if metadata.get("deletionTimestamp") and not is_held:
             return self.store.write(target.resource, key, None) or {}
         return self.store.write(target.resource, key, new) or {}
 
