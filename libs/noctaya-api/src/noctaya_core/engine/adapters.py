@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Final
 
 from noctaya_api.messages.adapters import GGUF_FILE
@@ -46,11 +47,16 @@ class EngineAdapters:
     versions: tuple[AdapterVersion, ...] | None = None
     """All that it has; None if it loads any folder on demand."""
 
+    @cached_property
+    def folders(self) -> frozenset[str]:
+        """Those that it names. An engine that loads on demand names none."""
+        return frozenset(version.folder for version in self.versions or ())
+
     def applies(self, version: AdapterVersion) -> bool:
         """Tell whether this engine can answer with a version."""
         if self.versions is None:
             return version.rank <= self.rank
-        return any(each.folder == version.folder for each in self.versions)
+        return version.folder in self.folders
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -95,16 +95,9 @@ class Launch:
         folders = None if versions is None else [version.folder for version in versions]
         return short_hash([self.base, self.adapters.rank, folders])
 
-    @cached_property
-    def folders(self) -> frozenset[str]:
-        """Those that it names. An engine that loads on demand names none."""
-        return frozenset(version.folder for version in self.adapters.versions or ())
-
     def applies(self, version: Version) -> bool:
         """Tell whether such a replica can answer with a version."""
-        if self.adapters.versions is None:
-            return self.adapters.applies(version.for_engine)
-        return version.folder in self.folders
+        return self.adapters.applies(version.for_engine)
 
 
 @dataclass(frozen=True, kw_only=True)

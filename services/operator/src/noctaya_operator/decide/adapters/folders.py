@@ -42,7 +42,7 @@ def without_unused(base: Base, wanted: Collection[str], launches: Sequence[Launc
     kept = []
     covered: dict[str, set[str]] = {}
     for version in base.versions:
-        is_named = any(version.folder in launch.folders for launch in launches)
+        is_named = any(version.folder in launch.adapters.folders for launch in launches)
         if version.is_withdrawn or version.name not in wanted:
             kept += [replace(version, is_withdrawn=True)] if is_named else []
             continue

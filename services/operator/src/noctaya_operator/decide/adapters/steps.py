@@ -121,7 +121,7 @@ def _replicas(key: str, record: AdapterRecord, snapshot: Snapshot) -> list[Objec
 
 def _deletion_time(key: str, record: AdapterRecord, snapshot: Snapshot) -> datetime | None:
     """Only replicas that load on demand delay it. A folder that a replica's flags name is not retired."""
-    naming = {name for name, launch in record.launches.items() if launch.folders}
+    naming = {name for name, launch in record.launches.items() if launch.adapters.folders}
     loading = [pod for pod in _replicas(key, record, snapshot) if launch_id(pod) not in naming]
     return deletion_time(record.bases[key], loading, snapshot.now)
 
