@@ -315,6 +315,7 @@ async def test_g25_a_removed_adapters_name_is_refused_until_declared(serve: Serv
     rig.describe("base", models=["plain"], variants={})
     await lists(rig, "plain")
     assert [await statuses(name) for name in ("sql", "sql:latest", "any")] == [{404}, {404}, {200}]
+    assert (await rig.gateway.ask(body=chat("SQL"), host=b"base.test")).status == 404
     rig.describe("base", models=["sql"])
     await lists(rig, "sql")
     assert await statuses("sql") == {200}

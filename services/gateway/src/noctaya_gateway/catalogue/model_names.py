@@ -115,7 +115,11 @@ class ModelNames:
 
     def is_removed(self, asked: str) -> bool:
         """Tell whether `asked` was an adapter's name, and has not been given to anything else."""
-        return not self.declares(asked) and asked.removesuffix(LATEST) in self.removed
+        return not self.declares(asked) and asked.lower().removesuffix(LATEST) in self._removed_in_lower_case
+
+    @cached_property
+    def _removed_in_lower_case(self) -> frozenset[str]:
+        return frozenset(map(str.lower, self.removed))
 
     def is_of_variant(self, asked: str) -> bool:
         """Tell whether `asked` is or was a variant's name, which must not reach the engine as it is."""
