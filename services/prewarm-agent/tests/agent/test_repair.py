@@ -131,17 +131,25 @@ def test_a_full_cache_loses_its_damaged_weights_only_to_a_source_that_answers(
     assert_whole(target, hub)
 
 
+@pytest.mark.parametrize("is_smaller", [False, True])
 def test_a_full_cache_keeps_weights_that_were_edited(
-    served: Served, target: Path, monkeypatch: pytest.MonkeyPatch
+    served: Served, hub: Hub, target: Path, monkeypatch: pytest.MonkeyPatch, is_smaller: bool
 ) -> None:
     fetch(served, target)
     edited = (target / MODEL).read_bytes() + b"tuned"
+    if is_smaller:
+        header = b'{"w": {"dtype": "U8", "shape": [5], "data_offsets": [0, 5]}}'
+        edited = len(header).to_bytes(8, "little") + header + b"tuned"
     (target / MODEL).write_bytes(edited)
     os.utime(target / MODEL, (1, 1))
     monkeypatch.setattr(disk, "free_bytes", lambda _: 0 if (target / MODEL).exists() else 2**30)
     with pytest.raises(NoSpace):
         fetch(served, target, repair=True)
     assert (target / MODEL).read_bytes() == edited
+
+    (target / MODEL).write_bytes(edited[:70])
+    fetch(served, target, repair=True)
+    assert_whole(target, hub)
 
 
 def test_the_lost_links_of_a_gguf_come_back(served: Served, hub: Hub, target: Path) -> None:

@@ -8,7 +8,12 @@ import logging
 import os
 import shutil
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import cached_property
+from pathlib import PurePosixPath
+
+from noctaya_service.weights.gguf_header import BadHeader, UnknownVersion, read_header
+from noctaya_service.weights.safetensors_header import read_tensors
 
 from noctaya_prewarm.cache.disk import sync_directory
 from noctaya_prewarm.cache.listing import RemoteFile
@@ -18,6 +23,7 @@ from noctaya_prewarm.cache.safe_path import safe_path
 from noctaya_prewarm.cache.tree import Tree
 from noctaya_prewarm.cache.verify import expected_digest, problem_of
 from noctaya_prewarm.cache.workspace import Workspace, has_same_content, marked_file
+from noctaya_prewarm.errors import Refused
 from noctaya_prewarm.process.run import Run
 from noctaya_prewarm.selection.copies import is_weights
 
@@ -29,11 +35,6 @@ logger = logging.getLogger(__name__)
 def aside_name(name: str, status: os.stat_result) -> str:
     """Name a file that is set aside, so that no engine takes it for a part of the model."""
     return f"{name}{_ASIDE}{int(status.st_mtime)}"
-
-
-def _is_plain_damage(status: os.stat_result, download: MarkedFile) -> bool:
-    """Tell whether a file that differs from its download was cut short, or has changed without a write."""
-    return status.st_size < download.size or status.st_mtime_ns == download.mtime_ns
 
 
 class Repair:
@@ -81,10 +82,23 @@ class Repair:
             download = listed.get(str(path).partition(_ASIDE)[0])
             if download is None:
                 continue
-            if str(path) in self.intact or _is_plain_damage(status, download):
+            if str(path) in self.intact or self._is_plain_damage(path, status, download):
                 self.tree.remove(path)
                 self.intact.pop(str(path), None)
                 self._run.notes += (f"{path} was deleted, because the cache has no room for two copies",)
+
+    def _is_plain_damage(self, path: PurePosixPath, status: os.stat_result, download: MarkedFile) -> bool:
+        """Tell whether a file that differs from its download was cut short, or changed without a write."""
+        if status.st_size >= download.size:
+            return status.st_mtime_ns == download.mtime_ns
+        read = read_header if download.path.endswith(".gguf") else read_tensors
+        with (
+            suppress(BadHeader, UnknownVersion, Refused),
+            os.fdopen(self.tree.open_file(path, os.O_RDONLY), "rb") as file,
+        ):
+            read(file, status.st_size)
+            return False  # smaller weights, such as somebody's quantisation
+        return True
 
     def install(self, files: Iterable[MarkedFile]) -> list[MarkedFile]:
         """Move the files that have arrived into the target. Returns all files, for the marker."""
