@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from noctaya_api.messages.adapters import ENV_ORDER, AdapterOrder
 from noctaya_operator.kube.pods import template_of
 from noctaya_operator.kube.resources import JOBS
 from test_variant_stories import (
@@ -19,6 +20,9 @@ from test_variant_stories import (
 )
 from world import Adapter, Node, World, simulated
 from world.kubernetes import nodes
+from world.kubernetes.containers import Container, Exit
+from world.programs import agent
+from world.programs.adapters import adapters
 
 
 @simulated
@@ -90,3 +94,18 @@ async def test_a_new_operator_at_each_step_makes_one_update() -> None:
         await world.until(lambda: set(states(world).values()) == {"Ready"}, within=300)
         await assert_answers(world, sql=retrained, law=LAW)
         assert len(world.replicas(ever=True)) == 2
+
+
+@simulated
+async def test_an_adapter_that_kills_the_agent_fails_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def die_of_b(container: Container) -> None:
+        if any(each.name == "b" for each in AdapterOrder.read(container.env[ENV_ORDER]).adapters):
+            raise Exit(137, reason="OOMKilled")
+        await adapters(container)
+
+    monkeypatch.setattr(agent, "adapters", die_of_b)
+    async with World(traffic=False) as world:
+        await world.create(variants=variants(**dict.fromkeys("abcdef", SQL)))
+        await world.settle(600)
+        assert states(world) == dict.fromkeys("acdef", "Ready") | {"b": "Failed"}
+        assert "OOMKilled" in world.variants()["b"]["message"]

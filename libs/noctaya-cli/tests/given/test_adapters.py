@@ -11,6 +11,7 @@ import pytest
 from gguf import GGUFWriter
 from noctaya_cli.commands.options import service_or_model
 from noctaya_cli.control.file import adding_variant
+from noctaya_cli.local.adapters import agent
 from noctaya_cli.local.adapters.agent import bring_adapter
 from noctaya_cli.local.sentences import curl_line
 from noctaya_cli.models.bases import likely_bases
@@ -117,9 +118,25 @@ def test_the_advice_to_take_a_gguf_covers_the_adapter(host: Host, base: Path) ->
     assert "convert_lora_to_gguf.py" not in host.refusal("tiny")
 
 
-def test_an_argument_has_no_previous_version_from_another_folder(host: Host, base: Path) -> None:
+def test_an_adapter_that_kills_the_agent_fails_alone(
+    host: Host, base: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_peft_adapter(host.folder / "deadly", base)
+    (plan,) = host.plans("deadly", "sql")
+    script = 'for a; do case $a in --order=*) grep -q deadly "${a#*=}" && kill -9 $$;; esac; done; exec "$@"'
+    monkeypatch.setattr(agent, "AGENT_COMMAND", ("/bin/sh", "-c", script, "sh", *agent.AGENT_COMMAND))
+    monkeypatch.setenv("PATH", os.defpath)
+    results = asyncio.run(agent.bring_adapters(plan.adapter_base, list(plan.adapter_sources.values())))
+    assert {name: bool(each.digest) for name, each in results.items()} == {"deadly": False, "sql": True}
+
+
+@pytest.mark.parametrize("beside", [(), ("models.yaml",)])
+def test_an_argument_has_no_previous_version_from_another_folder(
+    host: Host, base: Path, beside: tuple[str, ...]
+) -> None:
+    host.write("models.yaml", b"models: {}")
     write_peft_adapter(host.folder / "other/sql", base, use_dora=True)
-    (first,), (second,) = host.plans("sql"), host.plans("other/sql")
+    (first,), (second,) = host.plans("sql", *beside), host.plans("other/sql", *beside)
     assert asyncio.run(bring_adapter(first, "sql")).digest
     assert asyncio.run(bring_adapter(second, "sql")).previous is None
 

@@ -16,7 +16,7 @@ from noctaya_operator.judge.engine_failure import engine_started
 from noctaya_operator.judge.pod_wait import created_at
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, time_of
 from noctaya_operator.kube.pods import active, container_status, is_ready, state_of
-from noctaya_operator.plan.adapter_record import Base, Batch
+from noctaya_operator.plan.adapter_record import Base, Batch, Task
 from noctaya_operator.plan.download import JobState, failure_message, job_state, last_report
 from noctaya_operator.snapshot import FrontendSnapshot, engines, pods_of
 
@@ -43,14 +43,17 @@ def batch_results(batch: Batch, base: Base, snapshot: FrontendSnapshot) -> dict[
     job = job_of(batch, snapshot)
     pod = next(iter(pods_of(job, snapshot.pods)), {})
     agent = container_status(pod, names.CONTAINER_PREWARM)
+    failed = batch.tasks
     if (ended := state_of(agent, "terminated")) is not None:
         results = _reported(ended.get("message"))
         if any(task.name in results for task in batch.tasks):
             return results
         report = last_report([pod])
         why = report.message if report else f"{ended.get('reason')}, exit code {ended.get('exitCode')}"
+        failed = _blamed(batch.tasks)
     elif job is not None and job_state(job) is JobState.FAILED:
         why = failure_message(job)
+        failed = _blamed(batch.tasks)
     elif state_of(agent, "running") is not None:
         return None
     elif refusal := _missing_claim(pod, [task.source for task in batch.tasks[:1]]):
@@ -63,9 +66,16 @@ def batch_results(batch: Batch, base: Base, snapshot: FrontendSnapshot) -> dict[
         why = "it got no Pod; a quota or a policy of the namespace may refuse it"
     message = f"the Job {snapshot.plan.names.adapter_job.key.name} failed: {why}"
     return {
-        task.name: AdapterResult(name=task.name, cause=Cause.UNAVAILABLE, message=message)
-        for task in batch.tasks
+        task.name: AdapterResult(name=task.name, cause=Cause.UNAVAILABLE, message=message) for task in failed
     }
+
+
+def _blamed(tasks: tuple[Task, ...]) -> tuple[Task, ...]:
+    """Let only half of a retry that died wait again, so that an adapter which kills the agent ends up alone.
+
+    A first try fails as a whole, since a start may be waiting for it.
+    """
+    return tasks[len(tasks) // 2 :] if all(task.is_retry for task in tasks) else tasks
 
 
 def missed_folders_at(pod: Object, base: Base, now: datetime) -> datetime | None:

@@ -66,9 +66,14 @@ async def bring_adapters(
     command += ["--update"] if update else []
     try:
         with tempfile.TemporaryDirectory(prefix="noctaya-adapters-") as scratch:
-            results, failure = await _run(command, order, Path(scratch), progress)
+            results, failure, was_killed = await _run(command, order, Path(scratch), progress)
     except (OSError, CommandFailed) as error:
-        results, failure = {}, f"the program that checks adapters can't be started: {error}"
+        results, was_killed = {}, False
+        failure = f"the program that checks adapters can't be started: {error}"
+    if was_killed and len(adapters) > 1:  # one adapter may be the cause, and must fail alone
+        rest = [each for each in adapters if each.name not in results]
+        for half in filter(None, (rest[::2], rest[1::2])):
+            results |= await bring_adapters(base, half, progress=progress, update=update)
     for name in {each.name for each in adapters} - results.keys():
         results[name] = AdapterResult(name=name, cause=Cause.UNAVAILABLE, message=failure)
     return results
@@ -76,8 +81,8 @@ async def bring_adapters(
 
 async def _run(
     command: Sequence[str], order: AdapterOrder, scratch: Path, progress: Callable[[Results], None]
-) -> tuple[Results, str]:
-    """Return the agent's results, and why it may have left some out."""
+) -> tuple[Results, str, bool]:
+    """Return the agent's results, why it may have left some out, and whether a signal has ended it."""
     order_file, report, log = scratch / "order", scratch / "report", scratch / "log"
     order_file.write_text(order.text())
     command = [*command, f"--order={order_file}", f"--report={report}"]
@@ -87,7 +92,7 @@ async def _run(
             progress(_read(report))
     ended = ending.result()
     failure = agent_failure(log.read_text(errors="replace"), code=ended.code or -(ended.signal or 0))
-    return _read(report), failure.message
+    return _read(report), failure.message, bool(ended.signal)
 
 
 def _read(report: Path) -> Results:

@@ -225,7 +225,11 @@ def _plan_given(
     """Plan the processes of a model that the planner has written the objects for. Raises PlanError."""
     placement, traits, fit = model.placement, model.placement.traits, model.placement.fit
     here = replace(
-        here, volumes=volumes_of(model), build=placement.engine.build, source=model.spec.files.path
+        here,
+        volumes=volumes_of(model),
+        build=placement.engine.build,
+        source=model.spec.files.path,
+        models_file=options.models_file if model.spec.from_file else None,
     )
     plan = plan_service(service, model.runtime, here)
     plan = without_inherited(_with_fixed_model(plan), traits, options, shell=options.shell)

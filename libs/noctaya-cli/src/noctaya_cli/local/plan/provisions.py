@@ -19,6 +19,7 @@ class Provisions:
     `capacity`: the memory that models share by their sizes, None when they take whole accelerators.
     `build`: the program that the planner has found for a given model, None for a manifest's.
     `source`: the file or folder of such a model, if it is given by its path.
+    `models_file`: that of the run, but None for a model that is given as an argument.
     """
 
     volumes: Mapping[str, Path] = field(default_factory=dict)
