@@ -13,6 +13,7 @@ from noctaya_operator.decide.adapters.batches import due_tasks, first_batch, wit
 from noctaya_operator.decide.adapters.folders import TABLE_DELAY, deletion_time
 from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, JOBS, NETWORK_POLICIES
 from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Presence, Task, decode_record
+from noctaya_operator.render import shards
 from test_variant_stories import DEEP, LAW, SQL, assert_answers, edit, serving, sleep, states, variants
 from world import Node, World, simulated
 
@@ -121,6 +122,26 @@ async def test_the_older_service_keeps_a_name() -> None:
         await world.change("older", variants=[])
         await world.settle(30)
         assert states(world) == {"fast": "Ready"}
+
+
+@simulated
+async def test_a_table_without_room_waits_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shards, "_MAX_BYTES", 50_000)
+    neighbours = (f"model-{number}" for number in range(200))
+    large, small, *_ = (name for name in neighbours if shards.shard_of(name) == shards.shard_of("chat"))
+    async with World(traffic=False) as world:
+        await world.create_gateway()
+        for name, size in {large: 20_000, "chat": 20_000, small: 1}.items():
+            variant = {"name": f"{name}-fast", "defaults": {"stop": "x" * size}}
+            await world.create(name, labels={"gateway": "shared"}, variants=[variant])
+            await world.settle(30)
+        written = str([world.the(CONFIGMAPS, name)["data"] for name in world.names_of(CONFIGMAPS)])
+        assert [f"{name}-fast" in written for name in (large, "chat", small)] == [True, False, True]
+        assert "no room" in world.variants()["chat-fast"]["message"]
+
+        await world.change(large, variants=[])
+        await world.settle(30)
+        assert states(world) == {"chat-fast": "Ready"}
 
 
 @simulated

@@ -61,6 +61,8 @@ class Membership:
     """The service's files, including changes that are not written yet."""
     written: Files = field(default_factory=dict)
     """The service's files in the ConfigMap."""
+    lacks_room: bool = False
+    """Whether its changes wait for room in that ConfigMap."""
     delivered: bool = False
     """Whether every ready Pod has the written document."""
     fallback_served: bool = False

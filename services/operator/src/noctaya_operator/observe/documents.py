@@ -29,6 +29,7 @@ from noctaya_operator.render.shards import (
     services_of,
     shard_of,
     with_changes,
+    without_room,
 )
 from noctaya_operator.report.model_names import EMPTY_SHARD, NameClaims, Rival, ShardSummary, summarize
 
@@ -156,6 +157,8 @@ class Documents:
         self._live = live
         self._enqueue = enqueue
         self._changes: dict[str, Files] = {}
+        self.unplaced: dict[str, Files] = {}
+        """Changes that wait for room in their ConfigMap. Each write tries them again."""
         self._urgent: set[str] = set()
         self._written_at = -MAX_WRITE_INTERVAL
         self._pause = MIN_WRITE_INTERVAL
@@ -167,13 +170,15 @@ class Documents:
         self._borrowers: dict[str, dict[str, Rival | None]] = {}
         """The names that each service has asked about, and which other service had them."""
         self.outdated: set[str] = set()
-        """Services to queue, because their fallback, or another owner of a name, has come or gone."""
+        """Services to queue: their fallback, their room or another owner of a name has come or gone."""
         self.delivery = Delivery()
         self.key_files = KeyFiles()
 
     def files(self, service: str) -> Files:
         """The files of a service, with changes that are not written yet."""
-        return self._changes[service] if service in self._changes else self.written(service)
+        if service in self._changes:
+            return self._changes[service]
+        return self.unplaced.get(service) or self.written(service)
 
     def written(self, service: str) -> Files:
         """The files of a service in its ConfigMap."""
@@ -270,17 +275,18 @@ class Documents:
         if not self._changes or self.seconds_until_write() > 0:
             return
         pending: dict[int, dict[str, Files]] = {}
-        for service, files in self._changes.items():
+        for service, files in (self.unplaced | self._changes).items():
             pending.setdefault(shard_of(service), {})[service] = files
         for shard, changes in sorted(pending.items()):
             before = self._data(shard)
-            data = with_changes(shard, before, changes)
+            waiting = without_room(before, changes)
+            placed = {service: files for service, files in changes.items() if service not in waiting}
+            data = with_changes(shard, before, placed)
             if data != before:
                 await write(documents_ref(self._gateway, shard), data)
-            new = [
-                name for name in changes if before.get(f"{name}.{DOCUMENT}") != changes[name].get(DOCUMENT)
-            ]
+            new = [name for name in placed if before.get(f"{name}.{DOCUMENT}") != placed[name].get(DOCUMENT)]
             self.delivery.wrote(shard, revision_of(shard, data), new, now=loop_time())
+            self._note_unplaced(changes, waiting)
             for service, files in changes.items():
                 if self._changes.get(service) == files:  # it may have changed during the write
                     del self._changes[service]
@@ -289,6 +295,11 @@ class Documents:
         busy = loop_time() - self._written_at < 2 * self._pause
         self._pause = min(MAX_WRITE_INTERVAL, 2 * self._pause) if busy else MIN_WRITE_INTERVAL
         self._written_at = loop_time()
+
+    def _note_unplaced(self, changes: Mapping[str, Files], waiting: set[str]) -> None:
+        waited = {service for service in changes if self.unplaced.pop(service, None)}
+        self.unplaced |= {service: changes[service] for service in waiting}
+        self.outdated |= waited ^ waiting
 
     def _data(self, shard: int) -> Mapping[str, str]:
         data = (self._live.cached(documents_ref(self._gateway, shard)) or {}).get("data")

@@ -93,6 +93,7 @@ class SharedGateways:
             scaler_service=self.live.cached(GatewayNames(gateway).scaler_service),
             files=documents.files(key.name),
             written=documents.written(key.name),
+            lacks_room=key.name in documents.unplaced,
             delivered=documents.delivery.known(key.name, map(uid_of, filter(is_ready, pods)), now=now),
             fallback_served=bool(fallback) and documents.serves_fallback(fallback, of=key.name),
             keys_unreadable=documents.key_files.are_unreadable(

@@ -6,14 +6,17 @@ Each ConfigMap holds `NAME.json` and a few more files for each service, and a re
 from __future__ import annotations
 
 import hashlib
+import json
 import zlib
 from collections.abc import Iterable, Mapping
 from typing import Final
 
 from noctaya_api.messages.probe import FILE_SUFFIX
+from noctaya_api.messages.variants import DOCUMENT_FIELD
 
 SHARDS: Final = 16
 """ConfigMaps of an LLMGateway; each holds 1 MiB, which is some 500 services."""
+_MAX_BYTES: Final = 2**20
 DOCUMENT: Final = "json"
 FAILURE: Final = "failure"
 PREWARMING: Final = "prewarming"
@@ -54,6 +57,28 @@ def with_changes(shard: int, data: Mapping[str, str], changes: Mapping[str, File
     if found:
         found[_revision_name(shard)] = _digest(found)
     return found
+
+
+def without_room(data: Mapping[str, str], changes: Mapping[str, Files]) -> set[str]:
+    """Find the services whose changes must wait, since a ConfigMap that overflows would stop all others.
+
+    A document with variants may grow only if it leaves as much room as it takes.
+    """
+    free = _MAX_BYTES - sum(len(text.encode()) for text in data.values())
+    documents = {service: files.get(DOCUMENT, "").encode() for service, files in changes.items()}
+    growth = {
+        service: len(document) - len(data.get(f"{service}.{DOCUMENT}", "").encode())
+        for service, document in documents.items()
+    }
+    waiting = set()
+    for service in sorted(changes, key=growth.__getitem__):
+        document = documents[service]
+        is_too_large = growth[service] > max(0, free - len(document))
+        if is_too_large and DOCUMENT_FIELD in json.loads(document):
+            waiting.add(service)
+        else:
+            free -= growth[service]
+    return waiting
 
 
 def revision_of(shard: int, data: Mapping[str, str]) -> str:

@@ -34,6 +34,7 @@ MAX_PARAMETER_BYTES: Final = 64 * 1024
 _MAX_BYTES_WITH_CAUSES: Final = 96 * 1024
 """All annotations of a gateway's Pod have 256 KiB, and a ConfigMap of an LLMGateway has 1 MiB."""
 _REFUSED: Final = "the service is refused; its condition Degraded says why"
+_NO_ROOM: Final = "the LLMGateway has no room for this service's changes; remove variants or parameters"
 
 S = TypeVar("S", bound=FrontendSnapshot)
 
@@ -183,6 +184,8 @@ def _as_clients_see(status: VariantStatus, snapshot: FrontendSnapshot) -> Varian
     if rival := _rival(status.name, snapshot):
         message = f"{rival} has this name too; rename one of them"
         return status.model_copy(update={"state": VariantState.FAILED, "message": message})
+    if snapshot.membership.lacks_room and not snapshot.gateway_pods:
+        return status.model_copy(update={"state": VariantState.FAILED, "message": _NO_ROOM})
     has_old_gateway = any(
         names.ANNOTATION_READS_VARIANTS not in annotations_of(pod) for pod in snapshot.gateway_pods
     )
