@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -81,7 +81,7 @@ def eight_at_once(lab: Lab) -> None:
     lab.finding.note("the share of the run and its gateway", f"{written(median(shares))} %")
 
 
-def _compare(lab: Lab, ways: dict[str, Callable[[], float]], *, rounds: int, limit: float) -> None:
+def _compare(lab: Lab, ways: Mapping[str, Callable[[], float]], *, rounds: int, limit: float) -> None:
     """Measure the second way against the first. They take turns at beginning a round."""
     costs: dict[str, list[float]] = {way: [] for way in ways}
     order = list(ways)

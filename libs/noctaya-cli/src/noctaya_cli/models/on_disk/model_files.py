@@ -113,7 +113,7 @@ def _adapter_stamps(path: str, *, depth: int) -> dict[str, FileStamp]:
             entries = {each.name: each for each in listing if not each.name.startswith(".")}
     except (OSError, ValueError):
         return {str(file): stamp for file, stamp in _stamps(Path(path)).items()}
-    stamps = {}
+    stamps: dict[str, FileStamp] = {}
     for name, entry in entries.items():
         with suppress(OSError):
             if entry.is_dir():
