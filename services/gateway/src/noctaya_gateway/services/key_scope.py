@@ -1,4 +1,4 @@
-"""What a key that is limited to some models may ask for (decision 0089).
+"""What a key that is limited to some models may ask for (decision 0086).
 
 Its request passes only if the gateway is certain which model the engine will use. So the routes are an allow
 list, and a body that two programs could read differently is refused.

@@ -1,4 +1,4 @@
-"""Where a service's adapters lie, and which of them its engine starts with. See docs/decisions/0093."""
+"""Where a service's adapters lie, and which of them its engine starts with. See docs/decisions/0088."""
 
 from __future__ import annotations
 

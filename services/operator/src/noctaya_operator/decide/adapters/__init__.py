@@ -1,1 +1,1 @@
-"""Decides about the adapters of variants. See docs/decisions/0093."""
+"""Decides about the adapters of variants. See docs/decisions/0088."""
