@@ -100,7 +100,15 @@ def test_a_converged_service_gives_no_write_and_the_same_status(spec: Object) ->
     assert (facts.service, facts.objects) == untouched
 
 
-OPTIONAL = (CHAT.standby_files, CHAT.image_pull_job, CHAT.source_check_job, CHAT.repair_job, CHAT.spare_job)
+OPTIONAL = (
+    CHAT.standby_files,
+    CHAT.image_pull_job,
+    CHAT.source_check_job,
+    CHAT.repair_job,
+    CHAT.spare_job,
+    CHAT.adapter_job,
+    CHAT.adapter_record,
+)
 
 
 @pytest.mark.parametrize("ref", [ref for ref in CHAT.all() if ref not in OPTIONAL], ids=str)
@@ -115,6 +123,14 @@ def test_o2_a_foreign_object_under_any_name_gives_no_write(ref: ObjectRef) -> No
 def test_o2_a_foreign_object_is_not_in_the_way_of_a_service_that_works_without_it(ref: ObjectRef) -> None:
     facts = changed(new(**PREWARMED), ref, metadata={"name": ref.key.name}, spec={})
     assert writes(decide(facts)) == writes(decide(new(**PREWARMED)))
+
+
+def test_o2_a_foreign_config_map_is_in_the_way_of_adapters() -> None:
+    facts = new(variants=[{"name": "sql", "adapter": {"uri": "hf://acme/sql"}}], **PREWARMED)
+    ref = CHAT.adapter_record
+    decision = decide(changed(facts, ref, metadata={"name": ref.key.name}))
+    assert writes(decision) == []
+    assert status(decision) == "Degraded: !NameConflict NameConflict !NameConflict"
 
 
 def test_l5_no_keda_gives_no_write() -> None:

@@ -60,6 +60,8 @@ NOT_RUN: Final = {
     "noctaya doctor": "finds a problem where KEDA doesn't run; e2e/full_cluster runs it",
     "kubectl apply -k examples/rented-gpus": "needs Karpenter; test_examples sends it as a dry run",
     "kubectl delete -k examples/rented-gpus": "needs Karpenter",
+    "kubectl delete job/SERVICE-prewarm pvc/": "needs a download; test_repair_limits.py simulates it",
+    "cp export.gguf ": "needs a run with a real engine; e2e/real_engines replaces a file",
     "oras ": "needs a registry; `./dev test neighbours` pushes to one",
     "gcloud ": "needs an account with Google Cloud",
     "aws ": "needs an account with AWS",
