@@ -252,6 +252,7 @@ def test_refreshes_of_a_thousand_services_keep_focus_selection_and_scroll(
     services = [{**sample, "name": f"model-{number}"} for number in range(999)]
     services[0]["note"] = "standby in 4m"
     services.append({**sample, "name": MARKUP[0] * 20, "note": MARKUP[1]})
+    services = [{**each, "label": each["name"]} for each in services]
 
     def answer(route: Route) -> None:
         route.fulfill(json={**fleet, "services": services})
