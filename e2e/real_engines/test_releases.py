@@ -105,6 +105,7 @@ def test_real_llama_server_tells_its_flags_and_devices(
     program = ensure("llama-server")["llama-server"]
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr(answers, "TIMEOUT", WAIT_SECONDS)  # a busy machine starts the program late
+    monkeypatch.setattr(answers, "_remembered", {})  # other tests of this process ask the same program
     build = installed_build(Family.LLAMACPP, {"PATH": str(program.parent), "LLAMA_ARG_CTX_SIZE": "no number"})
     assert build.version >= FAMILIES[Family.LLAMACPP].oldest_version
     assert {"--fit-ctx", "--cache-ram", "--device"} <= build.flags
