@@ -1,3 +1,3 @@
 """The `noctaya` command: LLMServices on one machine, without a cluster."""
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
