@@ -235,6 +235,7 @@ spec:
         - name: engine-auth
           secret:
             secretName: {{ . }}
+            optional: true
             defaultMode: 0440
             items:
               - key: api-key
@@ -245,6 +246,8 @@ spec:
         - name: client-auth
           secret:
             secretName: {{ .secretName }}
+            # If a required Secret or its entry is deleted, the kubelet leaves the old keys in a running Pod.
+            optional: true
             defaultMode: 0440
             items:
               - key: {{ .secretKey }}

@@ -170,11 +170,12 @@ async def test_protected_turns_true_only_when_no_pod_answers_without_a_key(share
 
 
 @simulated
-async def test_a_missing_secret_closes_a_service_that_was_open() -> None:
+async def test_a_service_that_was_open_closes_though_no_new_pod_starts() -> None:
     async with Gateways() as world:
         await world.service()
         await world.settle(600)
-        await world.change(endpoint={"authentication": keys(MISSING)})
+        world.put_quota({"pods": "0"})
+        await world.change(endpoint={"authentication": keys("own")})
         await world.settle(60)
         assert (world.keys_at("chat"), world.condition("Protected")) == ({""}, ("False", "KeysPending"))
         assert "answers without a key until it is replaced" in world.message("Protected")
@@ -183,9 +184,9 @@ async def test_a_missing_secret_closes_a_service_that_was_open() -> None:
             set(),
             ("False", "KeysPending"),
         )
-        assert world.message("Protected").endswith("check that the Secret and its key exist")
-        await world.change(endpoint={"authentication": keys("own")})
-        await world.settle(60)
+        assert world.message("Protected").endswith("no gateway Pod has started with it")
+        world.put_quota({"pods": "100"})
+        await world.settle(300)
         assert (world.keys_at("chat"), world.condition("Protected")[0]) == ({"own/keys"}, "True")
         strategy = world.the_deployment("chat-gateway")["spec"]["strategy"]
         assert strategy["rollingUpdate"]["maxUnavailable"] == 0
@@ -265,18 +266,6 @@ async def test_a_member_gets_the_keys_of_another_secret_and_is_protected_only_th
         await world.until(lambda: world.condition("Protected") == ("False", "KeysPending"))
         await world.until(lambda: world.condition("Protected")[0] == "True")
         assert world.keys_at("red") == {"new/keys"}
-
-
-@simulated
-async def test_former_keys_that_stay_because_the_new_secret_is_missing_are_reported() -> None:
-    async with Gateways() as world:
-        await world.service(endpoint={"authentication": keys("leaked")})
-        await world.settle(30)
-        await world.change(endpoint={"authentication": keys(MISSING)})
-        await world.settle(300)
-        assert world.keys_at("chat") == {"leaked/keys"}
-        assert world.condition("Protected") == ("False", "KeysPending")
-        assert "accepts the keys of Secret leaked" in world.message("Protected")
 
 
 @simulated

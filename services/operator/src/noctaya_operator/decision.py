@@ -75,7 +75,7 @@ from noctaya_operator.judge.conditions import failure_of
 from noctaya_operator.judge.diagnose import BackendState
 from noctaya_operator.judge.engine_failure import unstable_for
 from noctaya_operator.judge.probe import probe_recheck
-from noctaya_operator.judge.protection import open_pod_grace_left
+from noctaya_operator.judge.protection import former_keys_grace_left
 from noctaya_operator.judge.start import judge_start
 from noctaya_operator.judge.state import backend_state, frontend_state, service_state
 from noctaya_operator.kube.objects import Key, Object, annotations_of, controlled_by, deleting, metadata_of
@@ -319,7 +319,7 @@ def _render_pass(
 ) -> tuple[Sequence[Rendered], float | None]:
     """The objects of the snapshot's plan, and the seconds after which time alone changes one of them."""
     autoscaling, requeue_after = decide_autoscaling(snapshot, hold=hold, replicas=backend.desired)
-    grace_left = open_pod_grace_left(snapshot)
+    grace_left = former_keys_grace_left(snapshot)
     objects = render_all(
         snapshot.plan,
         demand_token=snapshot.demand_token,

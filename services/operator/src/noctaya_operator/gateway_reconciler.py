@@ -29,6 +29,7 @@ from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, delete
 from noctaya_operator.decision import FOREIGN_RETRY, SECRET_RECHECK
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.judge.conditions import stalls_in
+from noctaya_operator.judge.protection import FORMER_KEYS_GRACE
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, NotFound
@@ -68,12 +69,15 @@ class GatewayReconciler:
     now: Callable[[], datetime]
     _secret_checks: dict[Key, float] = field(default_factory=dict)
     """When a Pending Pod may next cause an attempt to create the Secret, by LLMGateway."""
+    _keys_asked_at: dict[Key, float] = field(default_factory=dict)
+    """Since when an LLMGateway's Pods lack the keys that its spec names."""
 
     async def reconcile(self, key: Key) -> Result:
         """One pass. Raises `ApiError` when the API server is to be asked again."""
         stored = self.writer.newest(key)
         if stored is None:
             self._secret_checks.pop(key, None)
+            self._keys_asked_at.pop(key, None)
             self.gateways.forget_gateway(key)
             self.admission.forget_gateway(key)
             await self._delete_leftover(key)
@@ -88,11 +92,12 @@ class GatewayReconciler:
                 await documents.flush(partial(self.courier.write, stored))
             return await self._refused(stored, StepReason.INVALID_SPEC, why)
         gateway = with_allowed_metadata(gateway, self.defaults.allowed_metadata_keys)
+        grace_left = self._grace_left(key, gateway)
         try:
             if not self._may_be_deleted(stored):
                 stored = await self._set_finalizer(stored, wanted=True)
                 documents.open(self.services)
-                self._put_remote_models(key, gateway)
+                self._put_remote_models(key, gateway, revoke_former=grace_left == 0)
                 await documents.flush(partial(self.courier.write, stored))
             if self._may_be_deleted(stored):
                 await self._delete_deployment(key)
@@ -114,11 +119,10 @@ class GatewayReconciler:
         await self.writer.publish(stored, status.manifest())
         stall = stalls_in(status.conditions, self.now())
         secret = FOREIGN_RETRY if self._starting(key) else SECRET_RECHECK
-        return Result(
-            requeue_after=soonest(next_delivery, documents.seconds_until_write() or None, secret, stall, due)
-        )
+        write = soonest(documents.seconds_until_write() or None, grace_left or None)
+        return Result(requeue_after=soonest(next_delivery, write, secret, stall, due))
 
-    def _put_remote_models(self, key: Key, gateway: LLMGateway) -> None:
+    def _put_remote_models(self, key: Key, gateway: LLMGateway, *, revoke_former: bool) -> None:
         """Give each remote model that may be served its document, and take those of all others away."""
         documents = self.gateways.documents(key)
         is_mounted = partial(
@@ -129,8 +133,19 @@ class GatewayReconciler:
             documents.put(name + REMOTE, {}, urgent=True)
         for name in served:
             former = documents.files(name + REMOTE)
-            files = render_remote_files(name, gateway, former=former, is_mounted=is_mounted)
+            files = render_remote_files(
+                name, gateway, former=former, is_mounted=is_mounted, revoke_former=revoke_former
+            )
             documents.put(name + REMOTE, files, urgent=True)
+
+    def _grace_left(self, key: Key, gateway: LLMGateway) -> float | None:
+        """Count the seconds for which remote models accept the former keys; None if the Pods have the new."""
+        clients = gateway.spec.authentication
+        needed = [f"{clients.secret_ref.name}/{clients.secret_ref.key}"] if clients else []
+        if has_keys(key.name, self.live.cached(deployment_ref(key)), self.gateways.pods(key), needed):
+            self._keys_asked_at.pop(key, None)
+            return None
+        return max(0.0, self._keys_asked_at.setdefault(key, loop_time()) + FORMER_KEYS_GRACE - loop_time())
 
     async def _ensure(self, stored: Object, gateway: LLMGateway) -> None:
         key, refs = key_of(stored), GatewayNames(gateway)

@@ -46,6 +46,7 @@ from noctaya_operator.observe.cache_nodes import CacheNodes
 from noctaya_operator.observe.caches import OURS, SHARED, WRITTEN, Caches, Removals
 from noctaya_operator.observe.catalogs import GatewayCatalog, RuntimeCatalog
 from noctaya_operator.observe.claim_templates import ClaimTemplates
+from noctaya_operator.observe.key_files import OwnKeyFiles
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.lost_nodes import LostNodes
@@ -175,6 +176,7 @@ class Operator:
         )
         writer = StatusWriter(client, reflectors[LLM_SERVICES], LLM_SERVICES, metrics=metrics)
         self._activations = ActivationPoller(fetch, now=now, supervisor=self._supervisor)
+        self._key_files = OwnKeyFiles(fetch, supervisor=self._supervisor)
         self._probes = ProbePoller(fetch, supervisor=self._supervisor)
         self._tracer = ActivationTracer(tracing, parent_of=self._activations.parent_of)
         reporter = Reporter(writer, self.recorder, metrics=metrics, tracer=self._tracer)
@@ -217,6 +219,7 @@ class Operator:
                 progress=self._progress,
                 activations=self._activations,
                 probes=self._probes,
+                key_files=self._key_files,
                 gateways=self._shared,
                 stops=self._stops,
                 trials=self._trials,
@@ -279,6 +282,7 @@ class Operator:
         self._gateways.courier.arrived = triggers.member
         self._progress.subscribe(triggers.polled_service)
         self._activations.subscribe(triggers.polled_service)
+        self._key_files.subscribe(triggers.polled_service)
         self._probes.subscribe(triggers.polled_service)
         self._stops.subscribe(triggers.polled_service)
         self._trials.begin(triggers.polled_service)
@@ -301,6 +305,7 @@ class Operator:
             await self._pending.follow(wanted=False)
             await self._progress.close()
             await self._activations.close()
+            await self._key_files.close()
             await self._probes.close()
             await self._activity.close()
             await self._stops.close()

@@ -185,6 +185,7 @@ class ServiceReconciler:
         observer.stops.forget(key)
         observer.trials.forget(key)
         observer.meter.forget(key)
+        observer.key_files.forget(key)
         observer.probes.forget(key)
         for part in (observer.progress, observer.activations, observer.gateways, self._executor.reporter):
             part.forget(key)

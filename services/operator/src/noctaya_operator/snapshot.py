@@ -218,6 +218,8 @@ class FrontendSnapshot:
     """Of a service with a resident: its entry at each gateway that answers; None before they could."""
     gateway_health: Sequence[ListedService] | None = None
     """What each gateway that answers says about the health of running replicas; None before they could."""
+    own_keys_unreadable: bool | None = False
+    """Whether the own gateway can't read the service's keys; None until it has been asked."""
     membership: Membership = field(default_factory=Membership)
     variants: Sequence[VariantStatus] = ()
     """Their states. They are known once the pass has made the gateways' table."""

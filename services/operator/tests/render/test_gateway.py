@@ -69,7 +69,7 @@ def test_r19_keys_are_mounted_only_when_asked_for() -> None:
     assert env_of(container(locked))["NOCTAYA_CLIENT_API_KEY_FILE"] == "/var/run/noctaya/client-auth/api-key"
     (volume,) = [each for each in pod_of(locked)["volumes"] if each["name"] == "client-auth"]
     items = [{"key": "current", "path": "api-key"}]
-    assert volume["secret"] == {"secretName": "keys", "defaultMode": 0o440, "items": items}
+    assert volume["secret"] == {"secretName": "keys", "defaultMode": 0o440, "items": items, "optional": True}
 
 
 def test_gateways_and_scalers_prefer_nodes_without_accelerators() -> None:

@@ -46,11 +46,16 @@ def comparable(objects: Iterable[Object]) -> Objects:
 
 
 def without_operator(gateway: Object) -> Object:
-    """Remove the list of running replicas: a gateway that expects it probes only every two minutes."""
+    """Remove what needs an operator.
+
+    A gateway that expects a list of running replicas probes only every two minutes. One that waits for its
+    keys turns ready, so only the operator's status shows that they are missing.
+    """
+    removed = {names.ENV_RUNNING_REPLICAS_FILE, names.ENV_WAIT_FOR_KEYS}
     deployment = deepcopy(gateway)
     pod = deployment["spec"]["template"]["spec"]
     (container,) = pod["containers"]
-    container["env"] = [item for item in container["env"] if item["name"] != names.ENV_RUNNING_REPLICAS_FILE]
+    container["env"] = [item for item in container["env"] if item["name"] not in removed]
     for volume in pod["volumes"]:
         if files := volume.get("downwardAPI", {}).get("items"):
             files[:] = [file for file in files if file["path"] != names.RUNNING_REPLICAS_FILE_NAME]

@@ -105,8 +105,7 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     ProtectionReason.KEYS_PENDING: Remedy(
         "The service has API keys, but a gateway Pod still answers without them or accepts the former keys.",
-        "Wait a minute. If the problem stays, check that the Secret and its key exist, and why the new "
-        "gateway Pod is not ready.",
+        "Wait a minute. If the problem stays, check why the new gateway Pod is not ready.",
     ),
     ProtectionReason.RETAINED_KEYS: Remedy(
         "The service still requires the API keys that it once inherited from an LLMGateway.",

@@ -186,9 +186,8 @@ def _keys_pending(plan: FrontendPlan, snapshot: FrontendSnapshot) -> bool:
     # A new operator has not asked the Pods yet, so their answers count only while keys are on their way.
     on_their_way = any(entry.reason == ProtectionReason.KEYS_PENDING for entry in snapshot.status.conditions)
     named = file_reference(json.loads(written).get(CLIENT_KEYS_FIELD))
-    return (
-        on_their_way and not snapshot.membership.delivered
-    ) or named != plan.keys.authentication.secret_ref
+    has_arrived = snapshot.membership.delivered and keys_mounted(plan, snapshot.membership)
+    return (on_their_way and not has_arrived) or named != plan.keys.authentication.secret_ref
 
 
 def _can_serve(plan: FrontendPlan, member: Membership) -> bool:

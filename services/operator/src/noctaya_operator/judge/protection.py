@@ -13,12 +13,12 @@ from noctaya_operator.judge.conditions import Verdict, failure_of, find_conditio
 from noctaya_operator.kube.objects import key_of, labels_of
 from noctaya_operator.kube.pods import finished, is_ready
 from noctaya_operator.plan.keys import LOCKED, ClientKeys, volume_reference
-from noctaya_operator.render.shards import KEYS
+from noctaya_operator.render.document import key_files
 from noctaya_operator.snapshot import FrontendSnapshot
 
-OPEN_POD_GRACE: Final = 120.0
-"""Seconds for which a gateway Pod without the keys may wait for its replacement. A missing Secret keeps that
-one from starting, and must not leave the service open."""
+FORMER_KEYS_GRACE: Final = 120.0
+"""Seconds for which a gateway Pod with the former keys, or none, may answer while it waits for its
+replacement. One that never starts must not keep revoked keys in force."""
 
 
 def protection(snapshot: FrontendSnapshot) -> Verdict:
@@ -32,35 +32,48 @@ def protection(snapshot: FrontendSnapshot) -> Verdict:
     elif snapshot.plan.placement.keys_pending:
         message += ", but the Pods of the LLMGateway don't know that yet"
     elif _no_pod_started(snapshot):
-        message += ", but no gateway Pod has started with it; check that the Secret and its key exist"
+        message += ", but no gateway Pod has started with it"
     else:
         return Verdict(keys.authentication is not None, keys.reason, message)
     return Verdict(False, ProtectionReason.KEYS_PENDING, message)
 
 
 def unreadable_keys(snapshot: FrontendSnapshot) -> Verdict | None:
-    """Name the Secrets for whose sake the service's LLMGateway refuses every request."""
+    """Name the Secrets for whose sake the service's gateway refuses requests."""
     reason = ObservationReason.KEY_FILE_UNREADABLE
-    is_refused = snapshot.membership.keys_unreadable
+    if former_keys_grace_left(snapshot) == 0:
+        message = f"requests fail until new gateway Pods have started with {_entries(snapshot, 'and')}"
+        return Verdict(True, reason, message)
+    is_shared = snapshot.plan.placement.name is not None
+    is_refused = snapshot.membership.keys_unreadable if is_shared else snapshot.own_keys_unreadable
     if is_refused is None:  # a new operator writes nothing until the gateways have answered
         before = failure_of(snapshot.status)
         is_refused = before is not None and before.reason == reason
-    if not is_refused or snapshot.plan.placement.name is None:
+    if not is_refused or not key_files(snapshot.plan):
         return None
-    paths = (path.partition("/") for path in snapshot.membership.files.get(KEYS, "").split())
-    places = " or ".join(f"entry {key} of Secret {secret}" for secret, _, key in paths)
-    return Verdict(True, reason, f"requests get 503, because the gateway finds no API key in {places}")
+    message = f"requests get 503, because the gateway finds no API key in {_entries(snapshot, 'or')}"
+    return Verdict(True, reason, message)
 
 
-def open_pod_grace_left(snapshot: FrontendSnapshot) -> float | None:
-    """Seconds until gateway Pods without the keys are stopped, 0 once that is due; None without such Pods."""
-    if None not in _outdated_pods(snapshot).values():
+def former_keys_grace_left(snapshot: FrontendSnapshot) -> float | None:
+    """Seconds until clients lose their former access, though the new keys have not reached the gateways.
+
+    It is 0 once that is due, and None if no keys are on their way.
+    """
+    staying = {key_of(pod).name for pod in snapshot.gateway_pods}
+    has_former = bool(staying & _outdated_pods(snapshot).keys())
+    if not (has_former or snapshot.plan.placement.keys_pending or _no_pod_started(snapshot)):
         return None
     condition = find_condition(snapshot.status.conditions, ConditionType.PROTECTED)
     if condition is None or condition.reason != ProtectionReason.KEYS_PENDING:
-        return OPEN_POD_GRACE
+        return FORMER_KEYS_GRACE
     waited = snapshot.now - datetime.fromisoformat(condition.last_transition_time)
-    return max(0.0, OPEN_POD_GRACE - waited.total_seconds())
+    return max(0.0, FORMER_KEYS_GRACE - waited.total_seconds())
+
+
+def _entries(snapshot: FrontendSnapshot, conjunction: str) -> str:
+    paths = (path.partition("/") for path in sorted(set(key_files(snapshot.plan).values())))
+    return f" {conjunction} ".join(f"entry {key} of Secret {secret}" for secret, _, key in paths)
 
 
 def _no_pod_started(snapshot: FrontendSnapshot) -> bool:

@@ -19,6 +19,7 @@ from noctaya_operator.object_names import ObjectRef, documents_ref
 from noctaya_operator.observe.key_files import KeyFiles
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.ownership import is_ownerless
+from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.render.shards import (
     DOCUMENT,
     ENDINGS,
@@ -29,6 +30,7 @@ from noctaya_operator.render.shards import (
     services_of,
     shard_of,
     with_changes,
+    without_growth,
     without_room,
 )
 from noctaya_operator.report.model_names import EMPTY_SHARD, NameClaims, Rival, ShardSummary, summarize
@@ -158,7 +160,7 @@ class Documents:
         self._enqueue = enqueue
         self._changes: dict[str, Files] = {}
         self.unplaced: dict[str, Files] = {}
-        """Changes that wait for room in their ConfigMap. Each write tries them again."""
+        """The files of services whose variants wait for room. Each write tries them again."""
         self._urgent: set[str] = set()
         self._written_at = -MAX_WRITE_INTERVAL
         self._pause = MIN_WRITE_INTERVAL
@@ -271,19 +273,29 @@ class Documents:
                 self.put(service, {})
 
     async def flush(self, write: Callable[[ObjectRef, dict[str, str]], Awaitable[None]]) -> None:
-        """Write the changed ConfigMaps if that is due. The pause doubles while changes keep coming."""
+        """Write the changed ConfigMaps if that is due. The pause doubles while changes keep coming.
+
+        Raises the first error of `write`, after the other ConfigMaps have been written.
+        """
         if not self._changes or self.seconds_until_write() > 0:
             return
         pending: dict[int, dict[str, Files]] = {}
         for service, files in (self.unplaced | self._changes).items():
             pending.setdefault(shard_of(service), {})[service] = files
+        failures = []
         for shard, changes in sorted(pending.items()):
             before = self._data(shard)
-            waiting = without_room(before, changes)
-            placed = {service: files for service, files in changes.items() if service not in waiting}
+            placed = dict(changes)
+            for service in without_room(before, changes):
+                placed[service] = without_growth(changes[service], self.written(service))
+            waiting = {service for service in changes if placed[service] != changes[service]}
             data = with_changes(shard, before, placed)
-            if data != before:
-                await write(documents_ref(self._gateway, shard), data)
+            try:
+                if data != before:
+                    await write(documents_ref(self._gateway, shard), data)
+            except (PlanError, StepFailed) as failure:
+                failures.append(failure)
+                continue
             new = [name for name in placed if before.get(f"{name}.{DOCUMENT}") != placed[name].get(DOCUMENT)]
             self.delivery.wrote(shard, revision_of(shard, data), new, now=loop_time())
             self._note_unplaced(changes, waiting)
@@ -292,6 +304,8 @@ class Documents:
                     del self._changes[service]
                     self._urgent.discard(service)
         self._outdate_borrowers()
+        if failures:
+            raise failures[0]
         busy = loop_time() - self._written_at < 2 * self._pause
         self._pause = min(MAX_WRITE_INTERVAL, 2 * self._pause) if busy else MIN_WRITE_INTERVAL
         self._written_at = loop_time()

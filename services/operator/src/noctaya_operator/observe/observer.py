@@ -37,6 +37,7 @@ from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.cache_nodes import CacheNodes
 from noctaya_operator.observe.caches import Caches, Removals
 from noctaya_operator.observe.claim_templates import ClaimTemplates
+from noctaya_operator.observe.key_files import OwnKeyFiles
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.lost_nodes import LostNodes
@@ -87,6 +88,7 @@ class Observer:
     progress: ProgressPoller
     activations: ActivationPoller
     probes: ProbePoller
+    key_files: OwnKeyFiles
     gateways: SharedGateways
     stops: Stops
     trials: Trials
@@ -206,6 +208,7 @@ class Observer:
             for endpoints in caches.of_service(ENDPOINT_SLICES, key)
         )
         hpa_name = (objects.get(named.scaled_object, {}).get("status") or {}).get("hpaName")
+        pods = caches.of_service(PODS, key)
         snapshot = kind(
             now=now,
             service=service,
@@ -213,11 +216,12 @@ class Observer:
             status=status,
             demand_token=new_demand_token(),
             objects=objects,
-            pods=caches.of_service(PODS, key),
+            pods=pods,
             hpa=caches.get(HPAS, Key(key.namespace, str(hpa_name or named.hpa_name))),
             keda_installed=not caches.reflectors[SCALED_OBJECTS].absent,
             scaler_answers=scaler_answers,
             storage_classes=caches.storage_classes(),
+            own_keys_unreadable=self.key_files.are_unreadable(key, pods),
             membership=self.gateways.membership(service, status),
             turns=self.turns(key),
         )

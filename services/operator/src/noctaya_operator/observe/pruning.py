@@ -27,7 +27,7 @@ from noctaya_operator.decide.turns.room_pods import (
 from noctaya_operator.decide.turns.room_queues import GROUP_NAME
 from noctaya_operator.decide.turns.room_shares import share_annotations
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of
-from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME
+from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME
 
 DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
 _SCHEDULING: Final = (names.ANNOTATION_VOLCANO_QUEUE, GROUP_NAME)
@@ -82,9 +82,8 @@ def keep_pod(obj: Object) -> Object:
     ]
     kept["spec"] = {"nodeName": spec.get("nodeName"), "containers": containers}
     volumes = spec.get("volumes") or ()
-    if keys := [
-        entry for entry in volumes if isinstance(entry, dict) and entry.get("name") == CLIENT_KEYS_VOLUME
-    ]:
+    key_volumes = (CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME)
+    if keys := [entry for entry in volumes if isinstance(entry, dict) and entry.get("name") in key_volumes]:
         kept["spec"]["volumes"] = keys
     if names.LABEL_RUNTIME in labels_of(obj) and (paths := marks.own_host_paths(spec)):
         kept["spec"]["ownHostPaths"] = paths

@@ -40,11 +40,6 @@ class ClientKeys:
     problem: str = ""
     """Why the keys that were asked for can't be used; the former ones, or `LOCKED`, apply instead."""
 
-    @property
-    def inherited(self) -> bool:
-        """Whether they came from an LLMGateway."""
-        return self.authentication is not None and bool(self.authentication.inherited_from)
-
 
 def keys_in_force(
     service: LLMService, gateway: LLMGateway | None = None, former: AuthenticationStatus | None = None

@@ -45,6 +45,7 @@ def render_files(
     addresses: Iterable[str],
     notices: shards.Files,
     former: shards.Files | None,
+    revoke_former: bool = False,
     with_fallback: bool = False,
     with_description: bool = False,
     with_line: bool = False,
@@ -53,7 +54,7 @@ def render_files(
     """The document, the list of its keys, and the notices that are not empty.
 
     `addresses` are those of the public Service. With `former` files the document keeps their key files, for
-    Pods that have not mounted the new ones yet.
+    Pods that have not mounted the new ones yet. `revoke_former` ends that for the keys of clients.
     """
     document = _document(plan, gateway, addresses)
     if with_description:
@@ -66,17 +67,23 @@ def render_files(
     if not with_priorities:
         document.pop(PRIORITIES_FIELD, None)
     before = json.loads((former or {}).get(shards.DOCUMENT) or "{}")
-    document |= {name: before[name] for name in (CLIENT_KEYS_FIELD, ENGINE_KEY_FIELD) if name in before}
+    kept = [ENGINE_KEY_FIELD] if revoke_former else [CLIENT_KEYS_FIELD, ENGINE_KEY_FIELD]
+    document |= {name: before[name] for name in kept if name in before}
     return _files(document, key_files(plan), notices)
 
 
 def render_remote_files(
-    name: str, gateway: LLMGateway, *, former: shards.Files, is_mounted: Callable[[Iterable[str]], bool]
+    name: str,
+    gateway: LLMGateway,
+    *,
+    former: shards.Files,
+    is_mounted: Callable[[Iterable[str]], bool],
+    revoke_former: bool = False,
 ) -> shards.Files:
     """Render the document of a remote model, with the LLMGateway's keys, limits, aliases and CORS.
 
     Until all Pods mount its key files, it keeps those of the `former` document. A new URL applies at once,
-    and never gets the former key.
+    and never gets the former key. With `revoke_former`, the keys of clients don't wait either.
     """
     spec, remote = gateway.spec, gateway.spec.remote_models[name]
     endpoint = Endpoint(authentication=spec.authentication, cors=spec.cors, engine_key_ref=remote.key_ref)
@@ -95,7 +102,7 @@ def render_remote_files(
         if before.get(_URL_FIELD) == remote.url:
             for field in document.keys() & {ENGINE_KEY_FIELD, _CA_FIELD}:
                 document[field] = before.get(field)
-        if CLIENT_KEYS_FIELD in document and CLIENT_KEYS_FIELD in before:
+        if CLIENT_KEYS_FIELD in document and CLIENT_KEYS_FIELD in before and not revoke_former:
             document[CLIENT_KEYS_FIELD] = before[CLIENT_KEYS_FIELD]
         document = {field: value for field, value in document.items() if value is not None}
     return _files(document | {"created": gateway.metadata.creation_timestamp}, keys, {})
@@ -106,7 +113,7 @@ def _files(document: Object, keys: Mapping[str, str], notices: shards.Files) -> 
     paths = (document[field] for field in _KEY_FIELDS if field in document)
     named = {path.removeprefix(f"{names.SERVICE_KEYS_DIR}/") for path in paths}
     files = {
-        shards.DOCUMENT: json.dumps(document, ensure_ascii=False, separators=(",", ":")),
+        shards.DOCUMENT: shards.document_text(document),
         shards.KEYS: "\n".join(sorted(named.union(keys.values()))),
         **notices,
     }

@@ -277,14 +277,11 @@ class Mounted(NamedTuple):
     """File names, by the variable that points the container to each."""
 
 
-def api_key(
-    volume: str, path: str, variable: str, ref: SecretKeyRef | EngineKeyRef, *, optional: bool = False
-) -> Mounted:
-    """The API keys of clients, or the engine's. A Pod starts without a Secret that is `optional`."""
+def api_key(volume: str, path: str, variable: str, ref: SecretKeyRef | EngineKeyRef) -> Mounted:
+    """The API keys of clients, or the engine's."""
     file = names.CLIENT_API_KEY_FILE_NAME
-    return Mounted(
-        secret_volume(volume, ref.name, {ref.key: file}, optional=optional), path, {variable: file}
-    )
+    # If a required Secret or its entry is deleted, the kubelet leaves the old keys in a running Pod.
+    return Mounted(secret_volume(volume, ref.name, {ref.key: file}, optional=True), path, {variable: file})
 
 
 def demand_token(secret: ObjectRef) -> Mounted:

@@ -133,8 +133,8 @@ def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, li
     overlap = REPLACED + LAME_DUCK + math.ceil(scaling.drain_timeout.seconds)
     if not plan.aggregated and plan.cooldown_seconds < overlap:
         env[names.ENV_PREDECESSOR_DRAIN] = f"{overlap}s"
-    if plan.keys.inherited:
-        # Their Secret may be deleted with the LLMGateway, whose deletion waits for this gateway.
+    if endpoint.authentication or endpoint.engine_key_ref:
+        # A Pod that did not start for lack of its keys would leave the former ones in force.
         env[names.ENV_WAIT_FOR_KEYS] = "true"
     mounted = list(_mounted(plan))
     return env | model_environment(engine.models) | frontend.common_env(mounted), mounted
@@ -161,11 +161,7 @@ def _mounted(plan: FrontendPlan) -> Iterator[Mounted]:
     yield notices(with_engine=plan.initial_engine is not None, with_variants=plan.variants is not None)
     if (clients := endpoint.authentication) is not None:
         yield api_key(
-            CLIENT_KEYS_VOLUME,
-            names.CLIENT_AUTH_DIR,
-            names.ENV_CLIENT_API_KEY_FILE,
-            clients.secret_ref,
-            optional=plan.keys.inherited,
+            CLIENT_KEYS_VOLUME, names.CLIENT_AUTH_DIR, names.ENV_CLIENT_API_KEY_FILE, clients.secret_ref
         )
     if (engine_key := endpoint.engine_key_ref) is not None:
         yield api_key(ENGINE_KEY_VOLUME, names.ENGINE_AUTH_DIR, names.ENV_ENGINE_API_KEY_FILE, engine_key)

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from noctaya_api.messages.probe import FILE_SUFFIX
-from noctaya_api.messages.variants import DOCUMENT_FIELD
+from noctaya_api.messages.variants import DOCUMENT_FIELD, VariantTable
 
 SHARDS: Final = 16
 """ConfigMaps of an LLMGateway; each holds 1 MiB, which is some 500 services."""
@@ -60,7 +60,7 @@ def with_changes(shard: int, data: Mapping[str, str], changes: Mapping[str, File
 
 
 def without_room(data: Mapping[str, str], changes: Mapping[str, Files]) -> set[str]:
-    """Find the services whose changes must wait, since a ConfigMap that overflows would stop all others.
+    """Find the services whose variants must wait, since a ConfigMap that overflows would stop all others.
 
     A document with variants may grow only if it leaves as much room as it takes.
     """
@@ -79,6 +79,34 @@ def without_room(data: Mapping[str, str], changes: Mapping[str, Files]) -> set[s
         else:
             free -= growth[service]
     return waiting
+
+
+def without_growth(files: Files, written: Files) -> Files:
+    """Hold back the variants that are new or larger than those written, and all files of a new service.
+
+    No other change waits for room, since it may take away a client's access.
+    """
+    if DOCUMENT not in written:
+        return {}
+    document = json.loads(files[DOCUMENT])
+    wanted = VariantTable.model_validate(document[DOCUMENT_FIELD])
+    former = VariantTable.model_validate(json.loads(written[DOCUMENT]).get(DOCUMENT_FIELD, {}))
+    placed = {entry.name: entry for entry in former.variants}
+    entries = tuple(
+        min(entry, placed[entry.name], key=lambda each: len(each.model_dump_json().encode()))
+        for entry in wanted.variants
+        if entry.name in placed
+    )
+    if entries == wanted.variants:
+        return files
+    # The name of an adapter that is held back must not reach the engine unchecked.
+    table = VariantTable(engine=wanted.engine, variants=entries, had_adapters=wanted.has_adapters)
+    return {**files, DOCUMENT: document_text(document | {DOCUMENT_FIELD: table.document()})}
+
+
+def document_text(document: Mapping[str, object]) -> str:
+    """Write a document in as few bytes as JSON allows."""
+    return json.dumps(document, ensure_ascii=False, separators=(",", ":"))
 
 
 def revision_of(shard: int, data: Mapping[str, str]) -> str:

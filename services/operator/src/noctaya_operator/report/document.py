@@ -12,6 +12,7 @@ from noctaya_api.keep import time_text
 from noctaya_core.pod_template.merge import container_of
 
 from noctaya_operator.decide.move import keys_mounted
+from noctaya_operator.judge.protection import former_keys_grace_left
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.render import shards
 from noctaya_operator.render.document import (
@@ -60,6 +61,7 @@ def decide_document(snapshot: FrontendSnapshot, notices: Notices) -> DocumentUpd
             addresses=public.get("clusterIPs") or (),
             notices=_notice_files(snapshot, notices),
             former=None if keys_mounted(plan, member) else member.files,
+            revoke_former=former_keys_grace_left(snapshot) == 0,
             with_fallback=not snapshot.fallback_problem,
             with_description=_gateways_read(snapshot, [DESCRIPTION_FIELD], too_old=_WITHOUT_DESCRIPTIONS),
             with_line=_gateways_read(snapshot, LINE_FIELDS, too_old=_WITHOUT_LINE),

@@ -34,7 +34,7 @@ MAX_PARAMETER_BYTES: Final = 64 * 1024
 _MAX_BYTES_WITH_CAUSES: Final = 96 * 1024
 """All annotations of a gateway's Pod have 256 KiB, and a ConfigMap of an LLMGateway has 1 MiB."""
 _REFUSED: Final = "the service is refused; its condition Degraded says why"
-_NO_ROOM: Final = "the LLMGateway has no room for this service's changes; remove variants or parameters"
+_NO_ROOM: Final = "the LLMGateway has no room for this service's variants; remove variants or parameters"
 
 S = TypeVar("S", bound=FrontendSnapshot)
 

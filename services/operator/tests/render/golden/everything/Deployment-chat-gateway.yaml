@@ -126,6 +126,8 @@ spec:
           value: 1200s
         - name: NOCTAYA_DRAIN_TIMEOUT
           value: 1.5s
+        - name: NOCTAYA_WAIT_FOR_KEYS
+          value: 'true'
         - name: NOCTAYA_ACTIVATION_FAILURE_FILE
           value: /var/run/noctaya/activation/failure
         - name: NOCTAYA_PREWARMING_FILE
@@ -209,6 +211,7 @@ spec:
           items:
           - key: current
             path: api-key
+          optional: true
       - name: demand-auth
         secret:
           secretName: chat-demand-auth
