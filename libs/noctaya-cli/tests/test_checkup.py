@@ -161,3 +161,13 @@ def test_an_engine_that_cannot_run_is_a_problem(host: Host) -> None:
     (line,) = (each for each in found(code=1).splitlines() if "llama.cpp" in each)
     assert line.startswith("problem engines: llama.cpp can't run on this machine")
     assert "exit code 127 (error while loading shared libraries)" in line
+
+
+def test_a_key_line_gets_its_corrected_form_without_the_key(host: Host) -> None:
+    host.write(MODELS, f"keys: keys.txt\nmodels:\n  a: {host.write('a.gguf')}\n".encode())
+    lines = b"sk-0123456789abcdef name=app Models=a, b\nsk-0123456789fedcba name=all models=* rpm=5\n"
+    host.write("config/noctaya/keys.txt", lines)
+    text = found()
+    assert "write it as `name=app key=KEY models=a,b`" in text
+    assert "write it as `KEY name=all rpm=5`; the key is disabled" in text
+    assert "0123456789" not in text

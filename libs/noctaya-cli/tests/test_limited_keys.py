@@ -54,10 +54,11 @@ def test_a_mistyped_name_gets_a_warning(file: Path) -> None:
         *(LINE.replace("name=app", typed) for typed in ("", "app", "nme=app", "name=", "- name=app")),
         *(LINE.replace("key=", typed) for typed in ("", "key= ", "\nkey=")),
         LINE.replace(KEY, f'"{KEY}"'),
-        f"{LINE}\n{KEY}",
-        f"{KEY}\n{LINE}",
-        f"{KEY} models=",
-        f"{KEY} models=sql rmp=3",
+        f"{LINE}\n{KEY} models=other",
+        f"{KEY}\n{LINE},",
+        *(f"{KEY} models={typed}" for typed in ("", "*", "sql*", " rpm=3", '"my sql"', '"my sql')),
+        f"production-team-2 models=sql, {KEY}",
+        f"production-team-2 key={KEY} models=sql",
     ],
 )
 def test_a_mistake_disables_only_its_key(line: str) -> None:
@@ -73,3 +74,38 @@ def test_a_limit_typed_after_a_key_applies_and_is_deployed_in_the_safe_form() ->
     assert accepted(typed, KEY) == accepted(LINE.encode(), KEY)
     assert "before 0.11" in parse_keys(typed).errors[0]
     assert merged(b"", set(), typed).content.decode() == LINE + "\n"
+
+
+@pytest.mark.parametrize(
+    ("typed", "names"),
+    [
+        *((f"models={both}", "a b") for both in ("a, b", "a ,b", " a , b,", "a;b", '"a, b"', "['a', 'b']")),
+        *((f"models=a{end}", "a") for end in (" team=x", " rmp=3", " admin=true", ",b*", ",*", " not b")),
+        ("Models=Chat", "Chat"),
+        ("models=a models=b", "a b"),
+        ("models=a, Qwen/Qwen3-Coder-30B", "a Qwen/Qwen3-Coder-30B"),
+    ],
+)
+def test_a_line_that_begins_with_its_key_opens_just_its_names(typed: str, names: str) -> None:
+    line = f"{KEY} name=app {typed} rpm=5".encode()
+    (mistake,) = parse_keys(line).errors
+    expected = ClientKey("app", KeyLimits(5), models=tuple(names.split()))
+    assert accepted(line, KEY) == expected
+    assert accepted(merged(b"", set(), line).content, KEY) == expected
+
+    corrected = mistake.split("`")[1].replace("KEY", KEY).encode()
+    assert parse_keys(corrected).errors == []
+    assert accepted(corrected, KEY).models == (None if ",*" in typed else expected.models)
+
+
+@pytest.mark.parametrize("other", [f"{KEY} admin=true", f"{KEY} models=chat,sql,qwen3:4b"])
+def test_a_second_line_does_not_widen_a_limited_key(other: str) -> None:
+    for content in (f"{LINE}\n{other}", f"{other}\n{LINE}"):
+        key = accepted(content.encode(), KEY)
+        assert (key.models, key.admin) == (("sql", "qwen3:4b"), False)
+
+
+@pytest.mark.parametrize("line", [f"name={KEY} models=a", f"{KEY}9 models=a,{KEY}", f"models=a, {KEY}"])
+def test_a_key_in_the_place_of_a_name_is_not_quoted(line: str) -> None:
+    (mistake,) = parse_keys(f"sk-other\n{line}".encode()).errors
+    assert KEY not in mistake

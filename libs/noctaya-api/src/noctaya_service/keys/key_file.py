@@ -21,12 +21,12 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from noctaya_service.keys.model_lists import MODEL, typed_models
 from noctaya_service.process.secret_file import numbered_lines, why_empty
 
 REMEMBERED: Final = 1000
@@ -58,8 +58,7 @@ _NOT_ONE_KEY: Final = {
 _CONTROL: Final = re.compile(rb"[\x00-\x1f\x7f]")
 _KEY: Final = b"key="
 _MODELS: Final = b"models="
-_MODEL: Final = re.compile(r"[\w/.@][-\w/.@:+~]*")
-_LIMITED_FORM: Final = "name=NAME key=KEY models=A,B"
+_KEY_LIKE: Final = re.compile(r"^sk-.{13}|(?=[A-Za-z]{0,11}[0-9])[A-Za-z0-9]{12}")
 
 
 class KeyNumbers:
@@ -183,9 +182,21 @@ def key_on(text: bytes) -> bytes:
     return labelled[0] if labelled else words[0]
 
 
+def line_text(key: bytes, line: KeyLine) -> bytes:
+    """Write the line of a key."""
+    attributes = {"rpm": line.rpm, "tpm": line.tpm, "concurrent": line.concurrent}
+    text = "".join(f" {name}={value}" for name, value in attributes.items() if value is not None)
+    name = f"name={line.name}".encode()
+    if line.models is not None:
+        is_paste = any(form.fullmatch(key) for form in _NOT_ONE_KEY)  # which `key=` would refuse
+        start = b"%b %b" % (key, name) if is_paste else b"%b key=%b" % (name, key)
+        return b"%b models=%b%b" % (start, ",".join(line.models).encode(), text.encode())
+    return b"%b %b%b" % (key, name, text.encode()) + (b" admin=true" if line.admin else b"")
+
+
 def parse_models(names: Sequence[str]) -> tuple[str, ...]:
     """Return the names to which a key is limited, each once. Raises ValueError, which quotes none."""
-    if not all(map(_MODEL.fullmatch, names)):
+    if not all(map(MODEL.fullmatch, names)):
         raise ValueError("models are whole names with commas between them, without quotes or patterns")
     return tuple(dict.fromkeys(names))
 
@@ -197,24 +208,32 @@ def parse_keys(
 
     Whether the key on an invalid line works depends on that line alone, so a restart brings no outage. If
     it works, it has the name and limits of its `previous` line, or else the line's valid ones. It never has
-    `admin`, which the edit may have been meant to take away. A limited key on an invalid line never works.
+    `admin`, which the edit may have been meant to take away. A key with `models=` opens only the names
+    that each of its lines allows.
 
     Raises:
         ValueError: no key is usable. The message holds no key.
     """
     keys = KeySet()
     found: list[tuple[int, bytes, KeyLine]] = []
-    lines = [(number, key_on(text), text.split()) for number, text in numbered_lines(content)]
-    uses = Counter(secret for _, secret, _ in lines)
-    limited = {secret for _, secret, words in lines if _is_limited(words)}
-    for number, secret, words in lines:
-        digest = digest_of(secret)
-        if secret not in limited:
-            line, mistake = _judge_plain(secret, words[1:], (previous or {}).get(digest))
-        elif uses[secret] > 1:
-            line, mistake = _IGNORED, "a key with models= must be on one line only; the key is disabled"
+    judged = []
+    allowed: dict[bytes, tuple[str, ...]] = {}
+    for number, text in numbered_lines(content):
+        secret = key_on(text)
+        words = text.split()
+        former = (previous or {}).get(digest_of(secret))
+        if _is_limited(words):
+            line, mistake = _judge_limited(secret, words, former)
+            models = line.models or ()
+            so_far = set(allowed.get(secret, models))
+            allowed[secret] = tuple(name for name in models if name in so_far)
         else:
-            line, mistake = _judge_limited(words)
+            line, mistake = _judge_plain(secret, words[1:], former)
+        judged.append((number, secret, line, mistake))
+    for number, secret, own_line, own_mistake in judged:
+        digest = digest_of(secret)
+        line, conflict = _within(own_line, allowed.get(secret))
+        mistake = conflict or own_mistake
         if mistake:
             keys.errors.append(f"line {number}: {mistake}")
         if line is _IGNORED:
@@ -251,26 +270,60 @@ def _is_limited(words: list[bytes]) -> bool:
     return bool(_ATTRIBUTE.match(words[0]) and _values(_KEY, words))
 
 
-def _judge_limited(words: list[bytes]) -> tuple[KeyLine, str]:
+def _judge_limited(secret: bytes, words: list[bytes], previous: KeyLine | None) -> tuple[KeyLine, str]:
     """Return what counts of the line of a limited key, and its mistake or empty text."""
-    first, *rest = words
-    try:
-        if first.startswith(b"name="):
+    typed = typed_models(words)
+    meant = replace(_valid_part(b"KEY", typed.other_words), admin=False, models=typed.names)
+    advice = f"write it as `{_corrected(meant, secret)}`"
+    if "*" in typed.items:
+        advice = f"for all models, write it as `{_corrected(replace(meant, models=None), secret)}`"
+
+    if words[0].startswith(b"name="):
+        try:
             return _parse_limited(words), ""
-        if first.lower().startswith((_KEY, _MODELS)) or not _begins_with_key(first, rest):
-            return _IGNORED, f"write a limited key as {_LIMITED_FORM}; the key is disabled"
-        # Such a key has always worked, so an upgrade must not lock its client out.
-        line = _parse_limited([_KEY + first, *rest])
+        except ValueError as error:
+            return _IGNORED, f"{error}; {advice}; the key is disabled"
+
+    # A line that begins with its key has always worked, so a mistake must not lock its client out.
+    long_names = {name.encode() for name in typed.names if len(name) >= SHORT and not _KEY_LIKE.search(name)}
+    rest = [word for word in words[1:] if word.strip(b",;") not in long_names]
+    if secret != words[0] or secret.lower().startswith((_KEY, _MODELS)) or not _begins_with_key(secret, rest):
+        return _IGNORED, f"a limited key begins with its name; {advice}; the key is disabled"
+    if not typed.names:
+        return _IGNORED, f"models= takes whole names, and no patterns; {advice}; the key is disabled"
+    try:
+        _parse_line(secret, typed.other_words[1:])
     except ValueError as error:
-        return _IGNORED, f"{error}; the key is disabled"
-    return line, f"releases before 0.11 let this key use all models; write it as {_LIMITED_FORM}"
+        line = replace(previous or meant, admin=False, models=typed.names)
+        return line, f"{error}; its key works for its models, but maybe with other limits; {advice}"
+    return meant, f"releases before 0.11 let this key use all models; {advice}"
+
+
+def _corrected(line: KeyLine, secret: bytes) -> str:
+    """Write a valid line for a message, with placeholders for the key and for names that may be keys."""
+
+    def shown(name: str, placeholder: str) -> str:
+        return placeholder if not name or name.encode() == secret or _KEY_LIKE.search(name) else name
+
+    models = None if line.models is None else tuple(shown(name, "MODEL") for name in line.models or [""])
+    return line_text(b"KEY", replace(line, name=shown(line.name, "NAME"), models=models)).decode()
+
+
+def _within(line: KeyLine, allowed: tuple[str, ...] | None) -> tuple[KeyLine, str]:
+    """Limit a line to the models that all lines of its key allow. Returns a mistake if that changes it."""
+    if line is _IGNORED or allowed in (None, line.models):
+        return line, ""
+    mistake = "a key with models= must be on one line only"
+    if not allowed:
+        return _IGNORED, f"{mistake}; the key is disabled"
+    return replace(line, admin=False, models=allowed), f"{mistake}; it opens what all its lines allow"
 
 
 def _parse_limited(words: list[bytes]) -> KeyLine:
     secrets, lists = _values(_KEY, words), _values(_MODELS, words)
     others = [word for word in words if not word.startswith((_KEY, _MODELS))]
     if (len(secrets), len(lists)) != (1, 1) or not all(map(_ATTRIBUTE.match, others)):
-        raise ValueError(f"write a limited key as {_LIMITED_FORM}, and then only rpm=, tpm= or concurrent=")
+        raise ValueError("a limited key has name=, key= and models=, and then only rpm=, tpm= or concurrent=")
     if not secrets[0] or any(form.fullmatch(secrets[0]) for form in _NOT_ONE_KEY):
         raise ValueError("key= is one key, without quotes or commas")
     line = _parse_line(secrets[0], others)

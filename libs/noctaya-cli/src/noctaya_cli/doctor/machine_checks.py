@@ -20,6 +20,7 @@ from noctaya_cli.local.given.own_engines import own_engines
 from noctaya_cli.machine.builds import EngineReport, check_engines, usable_cards, version_text
 from noctaya_cli.machine.hardware import Hardware, detect_hardware
 from noctaya_cli.machine.own_builds import OwnBuilds, has_own_build
+from noctaya_cli.models.file.key_file import content_of, keys_in
 from noctaya_cli.models.file.reading import Entry, ModelsFile, default_path, read_models_file, settings_here
 from noctaya_cli.models.file.sources import EntryModels, Located
 from noctaya_cli.nodes.offers import Pool
@@ -76,6 +77,7 @@ def examine_machine(
             continue
         yield good("models", f"{path} has {counted(len(models.models), 'model')}")
         yield from (warning("models", text, remedy=_CORRECT) for text in models.warnings)
+        yield from _check_keys(models.keys)
         # A run may have another PATH and other variables than this shell, so its own state counts.
         if path.resolve() not in map(Path.resolve, followed):
             yield from (problem("models", text, remedy=_CORRECT) for text in validate([path]).problems)
@@ -85,6 +87,12 @@ def examine_machine(
         yield from _check_run(run)
     if not runs:
         yield good("run", "no run is going on; `noctaya run` starts one")
+
+
+def _check_keys(path: Path | None) -> Iterator[Finding]:
+    with suppress(OptionError):  # the check of the models or of the run reports it
+        for mistake in keys_in(content_of(path)).errors if path else ():
+            yield warning("keys", f"{path}, {mistake}", remedy="Correct the line and save the file.")
 
 
 def _check_accelerators(hardware: Hardware, *, has_run: bool) -> Iterator[Finding]:

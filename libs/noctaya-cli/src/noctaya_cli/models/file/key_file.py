@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from noctaya_service.keys.key_file import KeyLine, KeySet, digest_of, key_on, parse_keys
+from noctaya_service.keys.key_file import KeyLine, KeySet, digest_of, key_on, line_text, parse_keys
 from noctaya_service.process.secret_file import encoding_of, numbered_lines
 
 from noctaya_cli.errors import OptionError
@@ -82,7 +82,7 @@ def with_key(content: bytes, key: str, line: KeyLine) -> bytes:
         raise OptionError(f"there is already a key named {line.name}; revoke it, or choose another name")
     if len(keys.errors) > len(keys.lines):
         raise OptionError(f"this doesn't look like a key file: {keys.errors[0]}")
-    edited = _edited(content, {}, [_line_text(key.encode(), line)])
+    edited = _edited(content, {}, [line_text(key.encode(), line)])
     if len(edited) > MAX_BYTES:
         raise OptionError(f"a key file may have at most {MAX_BYTES >> 20} MiB")
     return edited
@@ -111,10 +111,10 @@ def merged(stored: bytes, known: AbstractSet[bytes], file: bytes) -> Merge:
     live, wanted = keys_in(stored).lines, keys_in(file).lines
     # Comments stay behind, since they may hold keys that were commented out.
     keys = {digest_of(key): key for key in (key_on(text) for _, text in numbered_lines(file))}
-    texts = {digest: _line_text(keys[digest], line) for digest, line in wanted.items()}
+    texts = {digest: line_text(keys[digest], line) for digest, line in wanted.items()}
     added = [each for each in wanted if each not in live and each not in known]
     withheld = [each for each in wanted if each not in live and each in known]
-    changed = [each for each in wanted if each in live and _line_text(keys[each], live[each]) != texts[each]]
+    changed = [each for each in wanted if each in live and line_text(keys[each], live[each]) != texts[each]]
     revoked = [each for each in live if each in known and each not in wanted]
     replaced = dict.fromkeys(revoked, b"") | {each: texts[each] for each in changed}
     changes = [
@@ -132,15 +132,6 @@ def _parsed(content: bytes) -> KeySet:
         return parse_keys(content)
     except ValueError as error:
         return KeySet(errors=[str(error)] if numbered_lines(content) else [])
-
-
-def _line_text(key: bytes, line: KeyLine) -> bytes:
-    attributes = {"rpm": line.rpm, "tpm": line.tpm, "concurrent": line.concurrent}
-    text = "".join(f" {name}={value}" for name, value in attributes.items() if value is not None)
-    name = f"name={line.name}".encode()
-    if line.models is not None:
-        return b"%b key=%b models=%b%b" % (name, key, ",".join(line.models).encode(), text.encode())
-    return b"%b %b%b" % (key, name, text.encode()) + (b" admin=true" if line.admin else b"")
 
 
 def _key_on(text: bytes) -> bytes:
