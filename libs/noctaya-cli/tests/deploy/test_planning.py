@@ -14,10 +14,11 @@ from noctaya_cli.deploy.target import without_cluster
 from noctaya_cli.errors import OptionError
 from noctaya_cli.nodes.offers import read_nodes
 from noctaya_cli.planner import planning
-from noctaya_cli.planner.manifests import storage_class, yaml_text
+from noctaya_cli.planner.manifests import storage_class
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, image_engine
 from noctaya_cli.text.notes import Level
+from noctaya_cli.text.yaml_text import yaml_text
 from noctaya_cli.validation import validate
 from noctaya_cli.weights.contents import Contents
 from noctaya_service.weights.listing import ModelListing

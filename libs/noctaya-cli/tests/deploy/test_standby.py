@@ -8,7 +8,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.deploy import lookup
 from noctaya_cli.deploy.target import without_cluster
 from noctaya_cli.main import app
-from noctaya_cli.planner.manifests import yaml_text
+from noctaya_cli.text.yaml_text import yaml_text
 from noctaya_cli.validation import validate
 from typer.testing import CliRunner
 

@@ -37,13 +37,14 @@ from noctaya_cli.deploy.ownership import essentials, has_new_source, is_ours, re
 from noctaya_cli.deploy.target import may_create_runtimes, read_target, readable_items, with_rules
 from noctaya_cli.errors import ClusterError, OptionError, Outdated
 from noctaya_cli.planner.engines import require_runtimes
-from noctaya_cli.planner.manifests import hub_aliases, with_labels, yaml_text
+from noctaya_cli.planner.manifests import hub_aliases, with_labels
 from noctaya_cli.planner.notes import recovery_notes
 from noctaya_cli.planner.planning import Plan, PlannedModel, plan
 from noctaya_cli.planner.rented import stored_warnings
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, value_at
 from noctaya_cli.text.notes import Level
+from noctaya_cli.text.yaml_text import yaml_text
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.service_view import view_of
 

@@ -15,8 +15,9 @@ from noctaya_cli.local.plan.loading import check_standby_applies, plan_run, star
 from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
 from noctaya_cli.models.naming import unique_name
 from noctaya_cli.planner.commands import CommandModel
-from noctaya_cli.planner.manifests import object_manifest, without_services, yaml_text
+from noctaya_cli.planner.manifests import object_manifest, without_services
 from noctaya_cli.planner.planning import PlannedModel
+from noctaya_cli.text.yaml_text import yaml_text
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

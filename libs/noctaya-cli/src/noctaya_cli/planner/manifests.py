@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
-import yaml
 from noctaya_api import names
 from noctaya_api.aliases import Targets, is_model_name
 from noctaya_api.duration import parse_duration
@@ -359,11 +358,6 @@ def object_manifest(kind: str, name: str, namespace: str, fields: Object, **meta
         "metadata": _given(name=name, namespace=namespace, **metadata),
         "spec": fields,
     }
-
-
-def yaml_text(objects: list[Object]) -> str:
-    """Write YAML documents in ASCII, in which no model's file name can reach a terminal unescaped."""
-    return yaml.safe_dump_all(objects, sort_keys=False, width=1000)
 
 
 def _source(spec: ModelSpec) -> Object:

@@ -28,8 +28,8 @@ from noctaya_cli.deploy.labels import old_operator_warnings
 from noctaya_cli.deploy.target import read_target
 from noctaya_cli.deploy.variants import await_variants
 from noctaya_cli.errors import NotAllowed, NotThere, OptionError
-from noctaya_cli.planner.manifests import yaml_text
 from noctaya_cli.planner.target import Target, value_at
+from noctaya_cli.text.yaml_text import yaml_text
 from noctaya_cli.views.objects import Object
 
 

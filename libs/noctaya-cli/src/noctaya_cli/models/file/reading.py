@@ -261,7 +261,8 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
     for entry in entries:
         risks = container_warnings(entry.command, entry.settings.env)
         doubts += [(("models", entry.name, "command"), text) for text in risks]
-    commas = (printable(f"{path}:{line}: {text}") for line, text in reader.doubts[:_MAX_PROBLEMS])
+    distinct = list(dict.fromkeys(reader.doubts))  # an anchor's value is read at each of its aliases
+    of_values = (printable(f"{path}:{line}: {text}") for line, text in distinct[:_MAX_PROBLEMS])
     return ModelsFile(
         path=path,
         entries=tuple(each for each in entries if not each.command),
@@ -273,7 +274,7 @@ def parse_models_file(text: str, path: Path) -> ModelsFile:
         lists_all_names=fields.list_names != "written",
         local_update_policy=fields.local_update_policy or "",
         labels=fields.defaults.settings.labels,
-        warnings=(*_with_lines(path, document, doubts), *commas),
+        warnings=(*_with_lines(path, document, doubts), *of_values),
     )
 
 

@@ -21,6 +21,8 @@ from noctaya_service.text.yaml_scalars import plain_value
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.reading import read_parts, typed_value
+from noctaya_cli.models.file.values import is_in_parameters
+from noctaya_cli.text.yaml_text import stays_text
 
 _PLAIN: Final = re.compile(r"-{0,2}[\w/~.](?:[\w/~.@=+*:-]*[\w/*])?")
 _BREAK: Final = re.compile(r"\r\n|\r|\n")
@@ -33,7 +35,13 @@ class NotEditable(OptionError):
 
 
 class _Unquoted(str):
-    """A merge key, as opposed to the text `<<`."""
+    """A scalar that quotes would turn into text, such as `null` or the merge key `<<`."""
+
+    __slots__ = ()
+
+
+class _Quoted(str):
+    """A text that needs its quotes among a variant's parameters, such as "no" or "1"."""
 
     __slots__ = ()
 
@@ -159,7 +167,7 @@ class _Editor:
         (key, span), depth = trail[-1], len(trail) - 1
         if delete and depth == len(path):
             return self._delete(trail[-2][1], key, span)
-        value = reduce(getitem, path[:depth], wanted)
+        value = _with_quotes(reduce(getitem, path[:depth], wanted), path[:depth])
         if not self._root.is_mapping:
             end = len(self._text.removesuffix(self._newline))
             lines = self._block(value, 0)
@@ -227,8 +235,10 @@ class _Editor:
             return f"[{', '.join(map(self._flow, value))}]"
         if not isinstance(value, str):
             return json.dumps(value)
+        if isinstance(value, _Unquoted):
+            return str(value)
         with suppress(ValueError):
-            if value and not self._is_json and (_PLAIN.fullmatch(value) or isinstance(value, _Unquoted)):
+            if _PLAIN.fullmatch(value) and not self._is_json and not isinstance(value, _Quoted):
                 read = plain_value(value)
                 if isinstance(read, str) or (read is not None and not is_key):
                     return str(value)
@@ -276,11 +286,24 @@ class _Editor:
         return found.start() if (found := _BREAK.search(self._text, position)) else len(self._text)
 
 
+def _with_quotes(value: Any, path: Path) -> Any:
+    """Mark the texts among a variant's parameters that would be read as another type."""
+    if isinstance(value, dict):
+        return {name: _with_quotes(each, (*path, name)) for name, each in value.items()}
+    if isinstance(value, list):
+        return [_with_quotes(each, (*path, index)) for index, each in enumerate(value)]
+    needs_quotes = isinstance(value, str) and is_in_parameters(path) and not stays_text(value)
+    return _Quoted(value) if needs_quotes else value
+
+
 def _written(span: _Span, anchors: dict[str, _Span]) -> Any:
-    """A node's value, with merge keys left as they are."""
+    """A node's value, with merge keys and the quotes that matter left as they are."""
     if isinstance(span.event, yaml.AliasEvent):
         return _written(anchors[str(span.event.anchor)], anchors)
     if isinstance(span.event, yaml.ScalarEvent):
-        return _Unquoted("<<") if span.event.value == "<<" and not span.event.style else span.event.value
+        text = span.event.value
+        if not text or (stays_text(text) and text != "<<"):
+            return text
+        return _Quoted(text) if span.event.style else _Unquoted(text)
     parts = [_written(each, anchors) for each in span.parts]
     return dict(zip(parts[::2], parts[1::2], strict=True)) if span.is_mapping else parts

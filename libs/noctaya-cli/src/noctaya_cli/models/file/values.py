@@ -30,6 +30,7 @@ _SEPARATE_VALUES: Final = (
 _WORDS: Final = ("args", "command")
 _FREE_TEXT: Final = "args[text]"
 """The field of a list's item that follows a flag which takes any text."""
+_TEXT_TAG: Final = "tag:yaml.org,2002:str"
 _TYPOGRAPHIC_QUOTES: Final = "\u201c\u201e\u2018"
 
 
@@ -57,7 +58,7 @@ class ValueReader:
             return self._rejoined(node, items) if field in {*_WORDS, "env"} and node.flow_style else items
         text = self._text(node, may_be_quote=field == _FREE_TEXT)
         if is_in_parameters(self._place):
-            return _json_value(node)
+            return self._parameter(node)
         if field in _WORDS and node.style == ">" and has_comment(text):  # type: ignore[attr-defined]
             raise _at(node, f"{field}: > joins the lines, so a comment would hide the rest; write {field}: |")
         is_engines = field in {"args[]", "command[]", "env[]", _FREE_TEXT} and text
@@ -76,6 +77,21 @@ class ValueReader:
                 fields[name] = self._value(item, value[name], field="env[]" if field == "env" else name)
                 self._place.pop()
         return fields
+
+    def _parameter(self, node: yaml.Node) -> Any:
+        """Give a parameter the type that it would have in a manifest."""
+        text = node.value
+        if not _is_plain(node) or node.tag == _TEXT_TAG:
+            return text
+        try:
+            value = plain_value(text)
+        except ValueError as error:
+            raise _at(node, str(error)) from None
+        meaning = str(value).lower()
+        if isinstance(value, bool) and text.lower() != meaning:
+            doubt = f'{text} is read as {meaning}; write "{text}" if you mean the word, or else {meaning}'
+            self.doubts.append((node.start_mark.line + 1, doubt))
+        return value
 
     def _text(self, node: yaml.Node, *, may_be_quote: bool = False) -> str:
         text: str = node.value
@@ -116,13 +132,6 @@ def is_in_parameters(place: Sequence[str | int]) -> bool:
         case ["models", _, "variants", _, "defaults" | "overrides", _, *_]:
             return True
     return False
-
-
-def _json_value(node: yaml.Node) -> Any:
-    try:
-        return plain_value(node.value) if _is_plain(node) else node.value
-    except ValueError as error:
-        raise _at(node, str(error)) from None
 
 
 def _touch(left: yaml.Node, right: yaml.Node) -> bool:
