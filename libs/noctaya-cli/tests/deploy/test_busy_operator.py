@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 from noctaya_cli.cluster.access import SERVICES
-from noctaya_cli.deploy import applying, command
+from noctaya_cli.deploy import applying, steps
 from noctaya_cli.deploy.following import OPERATOR_GRACE
 
 from . import store
@@ -25,7 +25,7 @@ def on_each_pause(monkeypatch: pytest.MonkeyPatch, act: Callable[[int], None]) -
         pauses.append(seconds)
         act(len(pauses))
 
-    for module in (command, applying):
+    for module in (steps, applying):
         monkeypatch.setattr(
             module, "time", SimpleNamespace(monotonic=lambda: STEP * len(pauses), sleep=sleep)
         )

@@ -206,18 +206,10 @@ def followed(*statuses: Object, timeout: float = 1000, interval: float = 0) -> l
     def pause(_seconds: float) -> None:
         time[0] = next(ticks)
 
-    lines = []
-    for _, line in follow_all(
-        {
-            "chat": follow(
-                read, timeout=timeout, clock=lambda: time[0], pause=pause, download_interval=interval
-            )
-        },
-        pause,
-    ):
-        if isinstance(line, Exception):
-            raise line
-        lines.append(line)
+    lines: list[str] = []
+    follower = follow(read, timeout=timeout, clock=lambda: time[0], pause=pause, download_interval=interval)
+    if errors := follow_all({"chat": follower}, lambda _, line: lines.append(line), pause):
+        raise errors["chat"]
     return lines
 
 
@@ -226,8 +218,11 @@ def test_services_are_followed_together_and_a_failure_ends_only_its_own() -> Non
         yield from ("a1", "")
         raise OptionError("a2")
 
-    lines = follow_all({"a": failing(), "b": iter(["b1", "", "", "b2"])}, lambda _: None)
-    assert [str(line) for _, line in lines] == ["a1", "b1", "a2", "b2"]
+    lines: list[str] = []
+    followers = {"a": failing(), "b": iter(["b1", "", "", "b2"])}
+    errors = follow_all(followers, lambda _, line: lines.append(line), lambda _: None)
+    assert lines == ["a1", "b1", "b2"]
+    assert {name: str(error) for name, error in errors.items()} == {"a": "a2"}
 
 
 def downloading(**prewarm: Any) -> Object:

@@ -21,13 +21,13 @@ from noctaya_cli.ui.answers import Question
 )
 def test_the_curl_line_follows_the_task(task: str | None, family: Family, path: str) -> None:
     service = {"metadata": {"name": "m", "namespace": "ai"}, "spec": {"model": {"task": task}}}
-    *_, line = usage(service, embeds=False, gateway="", gateway_has_keys=False, family=family)
+    *_, line = usage(service, gateway="", gateway_has_keys=False, family=family)
     assert f"http://127.0.0.1:8080{path}" in shlex.split(line)
 
 
 def test_a_first_request_has_room_for_thinking_but_ends() -> None:
     service = {"metadata": {"name": "m", "namespace": "ai"}, "spec": {}}
-    *_, line = usage(service, embeds=False, gateway="", gateway_has_keys=False)
+    *_, line = usage(service, gateway="", gateway_has_keys=False)
     assert 500 <= json.loads(shlex.split(line)[-1])["max_tokens"] < 1024
     assert "max_tokens" not in Question(prompt="Hello").request("m")[1]
     assert "max_tokens" in Question(prompt="Hello", chat=False).request("m")[1]

@@ -9,7 +9,7 @@ import pytest
 from noctaya_api.model_source import parse_model_source
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_cli.deploy.command import explanation
+from noctaya_cli.deploy.steps import explanation
 from noctaya_cli.deploy.target import without_cluster
 from noctaya_cli.errors import OptionError
 from noctaya_cli.nodes.offers import read_nodes

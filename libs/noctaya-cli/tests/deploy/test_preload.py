@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 from noctaya_api.duration import parse_duration
 from noctaya_api.names import ANNOTATION_KEEP
-from noctaya_cli.deploy import command, following
+from noctaya_cli.deploy import following, steps
 
 from .conftest import Deploy
 from .store import OWN_SERVICES, READY, SERVICE, Store, specs
@@ -62,7 +62,7 @@ def test_new_arguments_are_tried_on_a_new_replica(api: Store, deploy: Deploy) ->
 def test_an_engine_that_fell_back_to_the_cpu_is_named(
     deploy: Deploy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(command, "cpu_line", lambda *_args: "no usable GPU found")
+    monkeypatch.setattr(steps, "cpu_line", lambda *_args: "no usable GPU found")
     assert "has a GPU but serves from the CPU (no usable GPU found)" in deploy("--preload").stdout
 
 

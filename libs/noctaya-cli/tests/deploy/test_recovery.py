@@ -61,3 +61,11 @@ def test_a_new_service_on_an_older_runtime_gets_no_pod_template_which_the_chart_
     assert NOTE in deploy("--name=other").stdout
     assert "podTemplate" not in api.objects[f"{OWN_SERVICES}/other"]["spec"]
     assert not any(RUNTIMES in path for _, path in api.writes)
+
+
+def test_an_unchanged_model_of_a_file_gets_the_note_too(api: Store, apply: Deploy) -> None:
+    text = "models: {chat: hf://org/a}"
+    assert NOTE not in apply(text).stdout
+    (runtime,) = api.collections[RUNTIMES]
+    del runtime["spec"]["health"]["liveness"]
+    assert f"chat: note: the runtime {runtime['metadata']['name']} {NOTE}" in apply(text).stdout

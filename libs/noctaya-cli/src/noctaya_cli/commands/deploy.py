@@ -25,7 +25,7 @@ from noctaya_cli.commands.options import (
 from noctaya_cli.commands.output import complain, confirm, exit_on_error, show
 from noctaya_cli.commands.run import RunCommand
 from noctaya_cli.commands.setting_options import Typed, read_settings, with_settings
-from noctaya_cli.errors import ClusterError, NoCluster
+from noctaya_cli.errors import ClusterError, NoCluster, OptionError
 from noctaya_cli.models.settings.declared import CLUSTER_SETTINGS, FILE_SETTINGS, SETTINGS, Settings
 from noctaya_cli.text.naming import namespace_name
 from noctaya_cli.views.hint import Target
@@ -107,25 +107,19 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
     """Deploy a model or a models file on a cluster. The same command again changes nothing."""
     from noctaya_cli.deploy import command, following, target  # noqa: PLC0415
     from noctaya_cli.deploy.file import command as file_command  # noqa: PLC0415
-    from noctaya_cli.errors import OptionError  # noqa: PLC0415
+    from noctaya_cli.deploy.run import RealRun, Run  # noqa: PLC0415
     from noctaya_cli.models.naming import service_name  # noqa: PLC0415
     from noctaya_cli.planner.spec import ModelSpec  # noqa: PLC0415
 
     settings = read_settings(typed, "deploy")
-    _check_runtime(settings)
-    _check_model_options(name, engine_args)
+    _check_model_options(settings, name, engine_args)
     if settings.preload and not wait:
         raise typer.BadParameter("--preload waits for the start; leave --no-wait out")
     is_file = _is_file(model)
     if prune and not is_file:
         raise typer.BadParameter("--prune needs a models file; `noctaya remove` deletes one model")
-    if is_file and (name or settings.engine or settings.context_length or settings.standby or engine_args):
-        raise typer.BadParameter(
-            "deploy takes one models file, which sets each model's name, engine, context, standby and args; "
-            "write them there, for all models under `defaults`"
-        )
     if is_file:
-        _refuse_fields(settings)
+        _refuse_fields(settings, name, engine_args)
     seconds = _seconds(timeout)
     spec = ModelSpec(
         uri=model,
@@ -141,8 +135,8 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
         try:
             if is_file:
                 asked = _read_file(spec, endpoint)
-                print_manifests = partial(file_command.print_manifests, asked, prune=prune)
-                apply = partial(file_command.deploy, asked, prune=prune)
+                print_manifests = partial(file_command.print_manifests, asked)
+                apply = partial(file_command.deploy, asked)
             else:
                 print_manifests = partial(command.print_manifests, spec)
                 apply = partial(command.deploy, spec)
@@ -151,13 +145,16 @@ def deploy(  # noqa: PLR0917 - typer turns parameters into options
             except NoCluster as error:
                 if not dry_run or kubeconfig or keep:
                     raise
-                print_manifests(target.without_cluster(str(error)), None, keep=False)
+                run = Run(cluster=None, namespace=namespace or "default", is_dry=True)
+                print_manifests(run, target.without_cluster(str(error)))
                 return
+            namespace = namespace or cluster.namespace
+            run = Run(cluster=cluster, namespace=namespace, keep=keep, prune=prune, is_dry=dry_run)
             if dry_run:
-                print_manifests(target.read_target(cluster), cluster, keep=keep)
+                print_manifests(run, target.namespace_target(cluster, namespace, dry_run=True))
             else:
                 approve = partial(_approve, keep=keep, yes=yes)
-                apply(cluster, timeout=seconds if wait else None, keep=keep, approve=approve)
+                apply(RealRun(**vars(run), timeout=seconds if wait else None, approve=approve))
         except OptionError as error:
             sys.stdout.flush()
             first, *more = Target(kubeconfig, context).hint(str(error)).split("\n")
@@ -209,8 +206,13 @@ def _read_file(options: "ModelSpec", endpoint: str) -> "FileRequest":
     return file_request(file, options, partial(_endpoint, given=endpoint))
 
 
-def _refuse_fields(settings: Settings) -> None:
+def _refuse_fields(settings: Settings, service: str | None, engine_args: list[str] | None) -> None:
     """Refuse the options whose place is in the models file."""
+    if service or settings.engine or settings.context_length or settings.standby or engine_args:
+        raise typer.BadParameter(
+            "deploy takes one models file, which sets each model's name, engine, context, standby and args; "
+            "write them there, for all models under `defaults`"
+        )
     for name, field in FILE_SETTINGS.items():
         if name not in {*CLUSTER_SETTINGS, "preload"} and settings.has(name):
             flag = SETTINGS[name].flag("deploy")
@@ -222,14 +224,11 @@ def _turned_off(typed: Typed, settings: Settings) -> tuple[str, ...]:
     return tuple(name for name, text in typed.items() if any(text) and not settings.has(name))
 
 
-def _check_runtime(settings: Settings) -> None:
+def _check_model_options(settings: Settings, name: str | None, args: list[str] | None) -> None:
     if settings.runtime and settings.image:
         raise typer.BadParameter("--runtime has its own image; give --runtime or --image")
     if settings.runtime and (settings.toleration or settings.runtime_class or settings.node_selector):
         raise typer.BadParameter("--runtime has its own nodes, tolerations and runtime class; set them there")
-
-
-def _check_model_options(name: str | None, args: list[str] | None) -> None:
     if name and not _SERVICE_NAME.fullmatch(name):
         raise typer.BadParameter(
             "--name must begin with a letter, and have no dots and at most 54 characters"

@@ -10,8 +10,9 @@ from noctaya_api.model_source import Scheme, parse_model_source
 from noctaya_core.source_server import server_of
 from noctaya_service.weights.adapter_files import WEIGHTS
 
-from noctaya_cli.cluster.access import Reader, core_path
+from noctaya_cli.cluster.access import core_path
 from noctaya_cli.deploy.lookup import find, with_listing
+from noctaya_cli.deploy.run import Run
 from noctaya_cli.errors import NotAllowed, OptionError
 from noctaya_cli.planner.spec import AdapterAccess, ModelSpec, short_digest
 from noctaya_cli.planner.target import Object, value_at
@@ -22,9 +23,7 @@ _LOOKUPS_AT_ONCE: Final = 8
 _REVISION_LENGTH: Final = 16
 
 
-def with_adapters(
-    spec: ModelSpec, cluster: Reader | None, namespace: str, live: Object | None, *, keeps_secret: bool
-) -> ModelSpec:
+def with_adapters(run: Run, spec: ModelSpec, live: Object | None, *, keeps_secret: bool) -> ModelSpec:
     """Ask each adapter's source. One that doesn't answer stays as the service has it. Raises ClusterError."""
     if not spec.adapters:
         return spec
@@ -36,9 +35,10 @@ def with_adapters(
             for each in sources
         ]
     secrets: dict[str, Object | None] = {}
+    path = core_path("secrets", run.namespace)
     for name in set(map(_secret_name, sources)):
         with suppress(NotAllowed):
-            secrets[name] = find(cluster, f"{core_path('secrets', namespace)}/{name}") if cluster else None
+            secrets[name] = find(run.cluster, f"{path}/{name}") if run.cluster else None
     stored = _stored(live)
 
     def ask(source: ModelSpec) -> AdapterAccess:

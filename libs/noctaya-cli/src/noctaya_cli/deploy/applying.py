@@ -28,6 +28,7 @@ from noctaya_cli.deploy.ownership import (
     record_of,
     service_patch,
 )
+from noctaya_cli.deploy.run import RealRun
 from noctaya_cli.deploy.target import RUNTIMES
 from noctaya_cli.deploy.updates import good_source, rolls_back, update_state
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
@@ -129,45 +130,35 @@ def check_plan(
     return Writes(wanted, patch, changed, [secret for secret, _ in secrets])
 
 
-def apply_plan(
-    cluster: Cluster,
-    model: PlannedModel,
-    new_objects: Sequence[Object],
-    live: Object | None,
-    *,
-    report: Callable[[str], None],
-    before_writing: Callable[[], None] = lambda: None,
-) -> None:
+def apply_plan(run: RealRun, model: PlannedModel, new_objects: Sequence[Object], live: Object | None) -> None:
     """Create what is missing and update the service `live`. Raises OptionError and ClusterError.
 
     The server checks every new object first. If a write fails all the same, this run's objects are deleted,
     unless it fails with Outdated.
     """
-    spec, namespace = model.spec, model.spec.namespace or cluster.namespace
-    wanted, patch, changed, secrets = check_plan(cluster, model, new_objects, live)
-    before_writing()
+    spec = model.spec
+    wanted, patch, changed, secrets = check_plan(run.cluster, model, new_objects, live)
     if live and patch:
-        live = _with_policy_first(cluster, model, live, patch, namespace)
+        live = _with_policy_first(run, model, live, patch)
         if has_new_source(spec, live) and not good_source(live):
-            report(f"warning: {spec.name} has no revision to go back to if the new model fails")
+            run.say(f"warning: {spec.name} has no revision to go back to if the new model fails")
     created: list[Object] = []
     try:
         for obj in wanted:
-            created.append(_create(cluster, obj, namespace))  # noqa: PERF401 - kept for the rollback
-        service = _update(cluster, live, patch, namespace) if live and patch else created[-1]
+            created.append(_create(run.cluster, obj, run.namespace))  # noqa: PERF401 - kept for the rollback
+        service = _update(run.cluster, live, patch, run.namespace) if live and patch else created[-1]
     except Outdated:
         for obj in created:
-            report(f"created {obj['kind']} {obj['metadata']['name']}, which stays: another run may use it")
+            run.say(f"created {obj['kind']} {obj['metadata']['name']}, which stays: another run may use it")
         raise
     except BaseException:
-        _roll_back(cluster, created, namespace, report)
+        _roll_back(run, created)
         raise
     for obj in created:
-        report(f"created {obj['kind']} {obj['metadata']['name']}")
+        run.say(f"created {obj['kind']} {obj['metadata']['name']}")
     if patch:
-        report(f"updated LLMService {spec.name}: {', '.join(changed) or 'its settings stay as they are'}")
-        for line in _unmet_notes(model, service, changed):
-            report(line)
+        run.say(f"updated LLMService {spec.name}: {', '.join(changed) or 'its settings stay as they are'}")
+        run.say(*_unmet_notes(model, service, changed))
     for secret in secrets:
         owner = {"apiVersion": names.API_VERSION, "kind": "LLMService", "name": spec.name}
         owners = [owner | {"uid": service["metadata"]["uid"]}]
@@ -176,9 +167,9 @@ def apply_plan(
             change: Object = {"metadata": {"ownerReferences": owners}, "data": secret["data"]}
             if labels := value_at(patch or {}, "spec.commonMetadata.labels", Object()) | spec.common_labels:
                 change["metadata"]["labels"] = labels
-            cluster.merge(_path(secret, namespace), change)
+            run.cluster.merge(_path(secret, run.namespace), change)
         except ClusterError as error:
-            report(f"the Secret {secret['metadata']['name']} will outlive the service: {error}")
+            run.say(f"the Secret {secret['metadata']['name']} will outlive the service: {error}")
 
 
 def _unmet_notes(model: PlannedModel, service: Object, changed: Sequence[str]) -> Iterator[str]:
@@ -199,9 +190,7 @@ def _unmet_notes(model: PlannedModel, service: Object, changed: Sequence[str]) -
             yield f"note: your edit of {name} stays; the new model would get {shown}"
 
 
-def _with_policy_first(
-    cluster: Cluster, model: PlannedModel, live: Object, patch: Object, namespace: str
-) -> Object:
+def _with_policy_first(run: RealRun, model: PlannedModel, live: Object, patch: Object) -> Object:
     """Write a new policy before a change of the engine, so that the operator records the former revision.
 
     Returns the service as it is then. Raises OptionError and ClusterError.
@@ -214,10 +203,10 @@ def _with_policy_first(
     ):
         return live
     policy = {"metadata": {}, "spec": {"updatePolicy": changes["updatePolicy"]}}
-    written = _update(cluster, live, policy, namespace)
+    written = _update(run.cluster, live, policy, run.namespace)
     begun = time.monotonic()
-    progress = OperatorProgress(cluster, namespace, time.monotonic)
-    while not update_state(seen := cluster.get(_path(live, namespace))):
+    progress = OperatorProgress(run.cluster, run.namespace, time.monotonic)
+    while not update_state(seen := run.cluster.get(_path(live, run.namespace))):
         busy_until = min(progress.worked_at(), begun + _LONGEST_BACKLOG)
         if time.monotonic() - max(begun, busy_until) >= RECORD_SECONDS:
             raise OptionError(
@@ -231,7 +220,7 @@ def _with_policy_first(
     except OptionError:
         # The next run would take the policy for its owner's edit.
         former = {"metadata": {}, "spec": {"updatePolicy": live["spec"].get("updatePolicy")}}
-        _update(cluster, written, former, namespace)
+        _update(run.cluster, written, former, run.namespace)
         raise
     return written
 
@@ -278,14 +267,12 @@ def _without_status(service: Object) -> Object:
     return {"metadata": metadata, "spec": service.get("spec")}
 
 
-def _roll_back(
-    cluster: Cluster, created: list[Object], namespace: str, report: Callable[[str], None]
-) -> None:
+def _roll_back(run: RealRun, created: list[Object]) -> None:
     for obj in reversed(created):
         try:
-            cluster.delete(_path(obj, namespace), uid=obj["metadata"]["uid"])
+            run.cluster.delete(_path(obj, run.namespace), uid=obj["metadata"]["uid"])
         except ClusterError as error:
-            report(f"{obj['kind']} {obj['metadata']['name']} is left, and the next run uses it: {error}")
+            run.say(f"{obj['kind']} {obj['metadata']['name']} is left, and the next run uses it: {error}")
 
 
 def _collection(obj: Object, namespace: str) -> str:
@@ -317,7 +304,7 @@ def remove_service(cluster: Cluster, namespace: str, name: str, *, say: Callable
         return alias_patch(gateway, without_services(aliases, {name}), without_services(record, {name}))
 
     service = read_service(cluster, namespace, name)
-    say(_delete(cluster, namespace, service))
+    say(delete_service(cluster, namespace, service))
     for line in lost_fallback_notes(cluster, namespace, name, value_at(service, "status.gateway", "")):
         say(line)
     try:
@@ -329,12 +316,8 @@ def remove_service(cluster: Cluster, namespace: str, name: str, *, say: Callable
         say(f"note: aliases may still name {name}: {error}")
 
 
-def free_name(cluster: Cluster, namespace: str, service: Object, *, say: Callable[[str], None]) -> None:
-    """Delete a service for a remote model of its name, which takes over its aliases."""
-    say(_delete(cluster, namespace, service))
-
-
-def _delete(cluster: Cluster, namespace: str, service: Object) -> str:
+def delete_service(cluster: Cluster, namespace: str, service: Object) -> str:
+    """Delete an LLMService, but leave its aliases. Returns what to say."""
     name = service["metadata"]["name"]
     cluster.delete(service_path(namespace, name), uid=service["metadata"]["uid"])
     return f"deleted LLMService {name} in {namespace}; {weights_on_deletion(service)}"

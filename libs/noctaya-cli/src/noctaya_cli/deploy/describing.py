@@ -7,9 +7,10 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.messages.model_description import parse_description
 
-from noctaya_cli.cluster.access import Cluster, service_path
+from noctaya_cli.cluster.access import service_path
 from noctaya_cli.deploy.lookup import look_up, stored_model
 from noctaya_cli.deploy.ownership import annotations_of
+from noctaya_cli.deploy.run import RealRun
 from noctaya_cli.errors import ClusterError, OptionError
 from noctaya_cli.planner.arguments import flags_of
 from noctaya_cli.planner.planning import Plan, plan
@@ -25,17 +26,15 @@ _QUEUE_FLAGS: Final = {
 """The planner's flags that only order and place requests. A model can do as much without them."""
 
 
-def add_description(cluster: Cluster, spec: ModelSpec, live: Object, target: Target) -> Iterator[str]:
+def add_description(run: RealRun, spec: ModelSpec, live: Object, target: Target) -> Iterator[str]:
     """Annotate a service that has no description, and yield a line on that. A failure is only a note."""
     if names.ANNOTATION_DESCRIPTION in annotations_of(live):
         return
     try:
-        annotations = {
-            names.ANNOTATION_DESCRIPTION: _as_deployed(_planned(cluster, spec, live, target), live)
-        }
+        annotations = {names.ANNOTATION_DESCRIPTION: _as_deployed(_planned(run, spec, live, target), live)}
         # The uid keeps the description from a successor of the same name.
         metadata = {"uid": live["metadata"]["uid"], "annotations": annotations}
-        cluster.merge(service_path(spec.namespace or cluster.namespace, spec.name), {"metadata": metadata})
+        run.cluster.merge(service_path(run.namespace, spec.name), {"metadata": metadata})
     except (OptionError, ClusterError) as error:
         reason = str(error).partition("\n")[0]
         yield f"note: {spec.name} still has no description for Ollama's clients: {reason}"
@@ -43,9 +42,9 @@ def add_description(cluster: Cluster, spec: ModelSpec, live: Object, target: Tar
         yield f"added a description of {spec.name} for Ollama's clients; its engine is not restarted"
 
 
-def _planned(cluster: Cluster, spec: ModelSpec, live: Object, target: Target) -> Object:
+def _planned(run: RealRun, spec: ModelSpec, live: Object, target: Target) -> Object:
     """Plan the service as this release would make it. Raises OptionError and ClusterError."""
-    listed = look_up(spec, cluster, spec.namespace or cluster.namespace, live, dry_run=False)
+    listed = look_up(run, spec, live)
     stored = replace(stored_model(spec, live), has_same_engine=False)
     planned = plan([listed], target, Plan(stored={spec.name: stored}))
     if planned.failures:

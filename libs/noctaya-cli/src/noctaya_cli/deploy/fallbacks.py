@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from noctaya_cli.cluster.access import Cluster, service_path, services_path
 from noctaya_cli.deploy.ownership import file_gateway, record_of
+from noctaya_cli.deploy.run import RealRun
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.models.file.fields import FALLBACK_FIELDS
 from noctaya_cli.planner.spec import ModelSpec
@@ -12,7 +13,7 @@ from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
 
 
-def withdraw_fallback(cluster: Cluster, spec: ModelSpec, live: Object | None) -> Iterator[str]:
+def withdraw_fallback(run: RealRun, spec: ModelSpec, live: Object | None) -> Iterator[str]:
     """Delete the fallback that the file once gave a service and no longer does, and yield a line on that."""
     if live is None or (record := record_of(live)) is None or record.file_gateway != file_gateway(spec):
         return
@@ -25,7 +26,7 @@ def withdraw_fallback(cluster: Cluster, spec: ModelSpec, live: Object | None) ->
     record = replace(record, request="", fields=record.fields | {"spec": written | {"endpoint": endpoint}})
     metadata = {"uid": live["metadata"]["uid"], "annotations": record.annotations()}
     patch = {"metadata": metadata, "spec": {"endpoint": dict.fromkeys(FALLBACK_FIELDS)}}
-    cluster.merge(service_path(spec.namespace or cluster.namespace, spec.name), patch)
+    run.cluster.merge(service_path(run.namespace, spec.name), patch)
     yield f"{spec.name} no longer has the fallback {former}"
 
 

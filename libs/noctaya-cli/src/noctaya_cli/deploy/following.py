@@ -22,7 +22,8 @@ from noctaya_core.cluster.deletion import BEING_RECREATED
 from noctaya_core.cluster.quotas import is_quota_full
 
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, service_path
-from noctaya_cli.deploy.ownership import PRELOADED, annotations_of
+from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, record_of
+from noctaya_cli.deploy.run import RealRun
 from noctaya_cli.deploy.updates import awaits_verdict, check_update, update_notes, update_state
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError, Outdated
 from noctaya_cli.nodes.autoscaling import NODE_MINUTES
@@ -156,22 +157,24 @@ def failure(view: ServiceView, problem: Problem) -> OptionError:
 
 
 def follow_all(
-    followers: Mapping[str, Iterator[str]], pause: Callable[[float], None]
-) -> Iterator[tuple[str, str | Exception]]:
-    """The lines of several `follow`s by service, and the error with which one ends while the others go on."""
+    followers: Mapping[str, Iterator[str]], say: Callable[[str, str], None], pause: Callable[[float], None]
+) -> dict[str, Exception]:
+    """Say the lines of several `follow`s, each with its service. Returns the errors, which stop no other."""
+    errors: dict[str, Exception] = {}
     pending = dict(followers)
     while pending:
         for name, lines in list(pending.items()):
             try:
                 while line := next(lines):
-                    yield name, line
+                    say(name, line)
             except StopIteration:
                 del pending[name]
             except (OptionError, WaitTimeout, NotThere) as error:
                 del pending[name]
-                yield name, error
+                errors[name] = error
         if pending:
             pause(POLL_SECONDS)
+    return errors
 
 
 def is_ready(service: Object) -> bool:
@@ -187,7 +190,6 @@ def is_ready(service: Object) -> bool:
 def usage(
     service: Object,
     *,
-    embeds: bool,
     gateway: str,
     gateway_has_keys: bool,
     family: Family = Family.CUSTOM,
@@ -200,6 +202,7 @@ def usage(
     view = view_of(service)
     host, move = gateway or view.name, _move(view, gateway)
     keyed = needs_key(service, gateway_has_keys=gateway_has_keys)
+    embeds = (record := record_of(service)) and record.embeds
     task, url = view.task or (Task.EMBED if embeds else None), f"http://127.0.0.1:{LOCAL_PORT}/v1"
     access = "with an API key" if keyed else "without an API key"
     subject = f"{', '.join(models)} are" if len(models) > 1 else f"{view.name} is"
@@ -309,21 +312,21 @@ def _true_conditions(service: Object) -> set[object]:
     return {each.get("type") for each in conditions if each.get("status") == ConditionStatus.TRUE}
 
 
-def preload(cluster: Cluster, namespace: str, name: str, timeout: float, say: Callable[[str], None]) -> None:
+def preload(run: RealRun, name: str, timeout: float) -> None:
     """Pin a service until its engine is ready, unless an earlier run started it with these arguments.
 
     Raises OptionError with the engine's own error, and WaitTimeout.
     """
-    path = service_path(namespace, name)
-    before = cluster.get(path)
+    path = service_path(run.namespace, name)
+    before = run.cluster.get(path)
     if PRELOADED in annotations_of(before):
         return
     timeout = min(timeout, _start_seconds(before) + 60 * NODE_MINUTES)
-    pin, done = awake(until=cluster.now() + timedelta(seconds=timeout + _PIN_MARGIN)), dict[str, str]()
+    pin, done = awake(until=run.cluster.now() + timedelta(seconds=timeout + _PIN_MARGIN)), dict[str, str]()
 
     def take(service: Object) -> Object:
         with suppress(KeepError):
-            if (known := keep_of(annotations_of(service))) and known.holds(cluster.now()):
+            if (known := keep_of(annotations_of(service))) and known.holds(run.cluster.now()):
                 return {}
         return {names.ANNOTATION_KEEP: pin.text}
 
@@ -331,34 +334,32 @@ def preload(cluster: Cluster, namespace: str, name: str, timeout: float, say: Ca
         return {**done, **({names.ANNOTATION_KEEP: None} if _has_pin(service, pin) else {})}
 
     try:
-        if not _annotate(cluster, path, take):
-            say(f"note: {name} is pinned or kept asleep, so it is not preloaded")
+        if not _annotate(run.cluster, path, take):
+            run.say(f"note: {name} is pinned or kept asleep, so it is not preloaded")
             return
-        say(f"preloading {name}")
-        seconds = _await_start(cluster, before, pin, timeout, say)
+        run.say(f"preloading {name}")
+        seconds = _await_start(run, before, pin, timeout)
         done[PRELOADED] = "true"
     finally:
         with suppress(NotThere):
-            _annotate(cluster, path, release)
+            _annotate(run.cluster, path, release)
     warm = value_at(before, "spec.scaling.keepWarm", "")
     stays = f", and stays warm for {warm} unless its room is needed" if warm else ""
     if not (warm or view_of(before).standby_period):
         stays = "; without scaling.keepWarm it may stop again now"
-    say(f"{name} started in {age(seconds)}{stays}")
+    run.say(f"{name} started in {age(seconds)}{stays}")
 
 
 def _start_seconds(service: Object) -> float:
     return parse_duration(value_at(service, "spec.scaling.activationTimeout", "5m"))
 
 
-def _await_start(
-    cluster: Cluster, before: Object, pin: Keep, timeout: float, say: Callable[[str], None]
-) -> float:
+def _await_start(run: RealRun, before: Object, pin: Keep, timeout: float) -> float:
     """Return the seconds until the engine was ready. A wait for a new node is not part of its start."""
     begun = healthy_at = node_at = time.monotonic()
     view = view_of(before)
     shown, earlier = "", view.last_failure
-    read = partial(cluster.get, service_path(view.namespace, view.name))
+    read = partial(run.cluster.get, service_path(view.namespace, view.name))
     while True:
         view = view_of(service := read_patiently(read, time.monotonic, time.sleep))
         now = time.monotonic()
@@ -367,7 +368,7 @@ def _await_start(
         check_update(service)
         if view.failure and view.last_failure != earlier:
             raise failure(view, view.failure)
-        if _has_started(service) and not awaits_verdict(service) and _is_rolled_out(cluster, before, say):
+        if _has_started(service) and not awaits_verdict(service) and _is_rolled_out(run, before):
             return now - begun
         problem = view.degraded
         if view.awaits_node:
@@ -377,7 +378,7 @@ def _await_start(
         elif now - healthy_at >= FAILURE_GRACE:
             raise failure(view, problem)
         if (line := str(view.node_text or view.turn.get("message") or view.state)) != shown:
-            say(f"{now - begun:5.0f} s  {(shown := line)}")
+            run.say(f"{now - begun:5.0f} s  {(shown := line)}")
         if now - begun >= timeout or now - node_at >= _start_seconds(before):
             raise WaitTimeout(f"{view.name} has not started after {age(now - begun)}; last seen: {line}")
         time.sleep(POLL_SECONDS)
@@ -390,14 +391,14 @@ def _has_started(service: Object) -> bool:
     return ConditionType.KEPT in true and is_sound and is_awake and not view.stale
 
 
-def _is_rolled_out(cluster: Cluster, before: Object, say: Callable[[str], None]) -> bool:
+def _is_rolled_out(run: RealRun, before: Object) -> bool:
     """Whether the ready replica has the new arguments; the service's status counts an older one too."""
     view = view_of(before)
     try:
-        found = cluster.get(f"{core_path('deployments', view.namespace, group='apps/v1')}/{view.name}")
+        found = run.cluster.get(f"{core_path('deployments', view.namespace, group='apps/v1')}/{view.name}")
     except (NotAllowed, NotThere) as error:
         if value_at(before, "status.replicas", 0):
-            say(f"note: the replica that is ready may still have the former arguments: {error}")
+            run.say(f"note: the replica that is ready may still have the former arguments: {error}")
         return True
     except ClusterError:
         return False

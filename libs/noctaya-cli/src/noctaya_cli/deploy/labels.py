@@ -8,10 +8,12 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.v1alpha1._common_metadata import RECORD
 
-from noctaya_cli.cluster.access import Cluster, core_path
+from noctaya_cli.cluster.access import core_path
 from noctaya_cli.deploy.ownership import annotations_of
+from noctaya_cli.deploy.run import RealRun
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.models.settings.selector import labels_of
+from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.views.objects import Object
 
 _DEPLOYED: Final = f"{names.GROUP}/deployed-labels"
@@ -40,8 +42,11 @@ def label_patch(gateway: Object | None, option: Mapping[str, str], file: Mapping
     }
 
 
-def old_operator_warnings(cluster: Cluster, namespace: str, name: str) -> Iterator[str]:
+def old_operator_warnings(run: RealRun, spec: ModelSpec) -> Iterator[str]:
     """Warn if a ready service's labels have not reached its Service, as with new CRDs and an old operator."""
+    if not spec.common_labels or run.timeout is None:
+        return
+    name = spec.name
     with suppress(ClusterError):  # a deploy needs no right to read Services
-        if RECORD not in annotations_of(cluster.get(f"{core_path('services', namespace)}/{name}")):
+        if RECORD not in annotations_of(run.cluster.get(f"{core_path('services', run.namespace)}/{name}")):
             yield f"warning: the operator ignores the labels of {name}; upgrade its chart to 0.9 or later"

@@ -16,6 +16,7 @@ from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.deploy.local_copy import with_local_listing
 from noctaya_cli.deploy.older_records import guess_pool_scales, guess_same_engine
 from noctaya_cli.deploy.ownership import engine_digest, has_new_source, record_of
+from noctaya_cli.deploy.run import Run
 from noctaya_cli.errors import ClusterError, ModelUnavailable, NotAllowed, NotThere, OptionError
 from noctaya_cli.models.on_disk.hub_cache import agent_environment
 from noctaya_cli.models.on_disk.projector import with_projector
@@ -43,26 +44,24 @@ def find(cluster: Reader, path: str) -> Object | None:
         return None
 
 
-def look_up(
-    spec: ModelSpec, cluster: Reader | None, namespace: str, live: Object | None, *, dry_run: bool
-) -> ModelSpec:
+def look_up(run: Run, spec: ModelSpec, live: Object | None) -> ModelSpec:
     """Give a spec its contents, or else its problem. `live` is the service to update. Raises ClusterError."""
     if live and has_new_source(spec, live):
         live = None  # the former source's token is not for another server
-    secrets, secret, earlier = core_path("secrets", namespace), None, None
+    secrets, secret, earlier = core_path("secrets", run.namespace), None, None
     # The user's own token can stand in for a Secret that only the cluster may read.
     with suppress(NotAllowed):
-        if cluster and spec.secret:
-            secret = find(cluster, f"{secrets}/{spec.secret}")
-            if secret is None and not dry_run:
-                return replace(spec, problem=f"there is no Secret {spec.secret} in namespace {namespace}")
-        elif cluster and live:
-            earlier = find(cluster, f"{secrets}/{token_secret_name(spec.name)}")
+        if run.cluster and spec.secret:
+            secret = find(run.cluster, f"{secrets}/{spec.secret}")
+            if secret is None and not run.is_dry:
+                return replace(spec, problem=f"there is no Secret {spec.secret} in namespace {run.namespace}")
+        elif run.cluster and live:
+            earlier = find(run.cluster, f"{secrets}/{token_secret_name(spec.name)}")
     # Other files would be downloaded anew, into a cache that can't grow.
     adds_files = live is None or bool(value_at(live, "spec.model.source.files.include", list[object]()))
     try:
-        if cluster and spec.standby:
-            spec = replace(spec, notes=(*spec.notes, *_check_namespace(spec, cluster, namespace)))
+        if run.cluster and spec.standby:
+            spec = replace(spec, notes=(*spec.notes, *_check_namespace(spec, run.cluster, run.namespace)))
         if spec.local_copy:
             return with_local_listing(spec)
         return with_listing(spec, secret, earlier, adds_files=adds_files)

@@ -18,7 +18,7 @@ from noctaya_cli.cluster.access import SERVICES, Cluster, Reader, core_path
 from noctaya_cli.cluster.autoscalers import read_groups
 from noctaya_cli.cluster.node_keepers import CLUSTER_AUTOSCALER, Autoscalers
 from noctaya_cli.cluster.queues import list_queues
-from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
+from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError
 from noctaya_cli.nodes.autoscaling import Autoscaling
 from noctaya_cli.nodes.labels import INSTANCE_TYPE, NVIDIA_GPU
 from noctaya_cli.nodes.node_pools import NODE_POOLS, with_node_pools
@@ -101,8 +101,11 @@ def read_target(cluster: Reader) -> Target:
     )
 
 
-def with_rules(target: Target, cluster: Reader, namespace: str) -> Target:
-    """Add the rules of a namespace and Volcano's queues, as far as the user may read them."""
+def namespace_target(cluster: Reader, namespace: str, *, dry_run: bool = False) -> Target:
+    """Read the target with a namespace's rules and Volcano's queues, as far as the user may read them."""
+    target = read_target(cluster)
+    if target.missing and not dry_run:
+        raise OptionError("\n".join(target.missing))
     found = Object()
     with suppress(NotThere, NotAllowed):
         found = cluster.get(f"{core_path('namespaces')}/{namespace}")

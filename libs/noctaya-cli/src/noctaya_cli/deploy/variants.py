@@ -10,6 +10,7 @@ from typing import Final
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, service_path, services_path
 from noctaya_cli.deploy.following import WaitTimeout, follow_all, read_patiently
 from noctaya_cli.deploy.ownership import record_of, with_variants_digest
+from noctaya_cli.deploy.run import RealRun
 from noctaya_cli.deploy.target import readable_items
 from noctaya_cli.errors import OptionError, Outdated
 from noctaya_cli.planner.target import Object, value_at
@@ -20,20 +21,11 @@ from noctaya_cli.views.variants import PENDING, failure_lines, names_by_trouble,
 TOO_OLD: Final = "this cluster's Noctaya is too old for `variants`; upgrade its chart and CRDs"
 
 
-def await_variants(
-    cluster: Cluster, namespace: str, services: Sequence[str], deadline: float, say: Callable[[str], None]
-) -> dict[str, Exception]:
+def await_variants(run: RealRun, services: Sequence[str], deadline: float) -> dict[str, Exception]:
     """Report on the variants of ready services until none is pending. Returns the errors by service."""
-    readers = {name: partial(cluster.get, service_path(namespace, name)) for name in services}
-    errors = {}
-    for name, line in follow_all(
-        {name: _follow(read, deadline) for name, read in readers.items()}, time.sleep
-    ):
-        if isinstance(line, Exception):
-            errors[name] = line
-        else:
-            say(f"variants of {name}: {line}")
-    return errors
+    readers = {name: partial(run.cluster.get, service_path(run.namespace, name)) for name in services}
+    followers = {name: _follow(read, deadline) for name, read in readers.items()}
+    return follow_all(followers, lambda name, line: run.say(f"variants of {name}: {line}"), time.sleep)
 
 
 def _follow(read: Callable[[], Object], deadline: float) -> Iterator[str]:

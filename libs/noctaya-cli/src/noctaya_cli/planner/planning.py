@@ -74,6 +74,11 @@ class PlannedModel:
     may_prune: bool = False
     """Whether a new source may cost the old weights, and edits of the model or the runtime."""
 
+    @property
+    def new_runtimes(self) -> list[Object]:
+        """`new_runtime` as a list, which is empty if the runtime exists."""
+        return [self.new_runtime] if self.new_runtime else []
+
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from noctaya_api import names
 from noctaya_api.aliases import Targets
 
-from noctaya_cli.cluster.access import Cluster, gateways_path
+from noctaya_cli.cluster.access import gateways_path
 from noctaya_cli.cluster.keys import deploy_keys, label_secret, secret_of
 from noctaya_cli.deploy.file import remote
 from noctaya_cli.deploy.file.planning import FilePlan, FileRequest
@@ -22,6 +22,7 @@ from noctaya_cli.deploy.gateways import (
 from noctaya_cli.deploy.labels import label_patch, recorded_labels
 from noctaya_cli.deploy.lookup import find
 from noctaya_cli.deploy.ownership import CREATOR, LABEL, annotations_of, essentials, is_ours
+from noctaya_cli.deploy.run import RealRun, Run
 from noctaya_cli.deploy.updates import good_source
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.remote import alias_notes
@@ -31,15 +32,15 @@ from noctaya_cli.planner.target import value_at
 from noctaya_cli.views.objects import Object
 
 
-def read_gateway(cluster: Cluster | None, namespace: str, asked: FileRequest) -> Object | None:
+def read_gateway(run: Run, asked: FileRequest) -> Object | None:
     """The file's LLMGateway, if it exists. Raises OptionError if the models can't be put behind it."""
     name = asked.gateway
-    live = find(cluster, f"{gateways_path(namespace)}/{name}") if cluster else None
+    live = find(run.cluster, f"{gateways_path(run.namespace)}/{name}") if run.cluster else None
     if live and live["metadata"].get("deletionTimestamp"):
         raise OptionError(f"the LLMGateway {name} is being deleted; deploy again when it is gone")
     labels = asked.labels | member_labels(asked, live) | {LABEL: CREATOR}
-    member = {"metadata": {"namespace": namespace, "labels": labels}}
-    if cluster and (older := final_gateway(cluster, member, name)[0]) not in {"", name}:
+    member = {"metadata": {"namespace": run.namespace, "labels": labels}}
+    if run.cluster and (older := final_gateway(run.cluster, member, name)[0]) not in {"", name}:
         raise OptionError(
             f"the older LLMGateway {older} would serve these models, without the file's aliases and keys; "
             f"give --gateway {older}, or narrow its spec.serviceSelector"
@@ -137,7 +138,7 @@ def keeping_labels(asked: FileRequest, live: Object | None) -> FileRequest:
     return replace(asked, options=replace(asked.options, label=selector_text(labels)))
 
 
-def _relabel(cluster: Cluster, namespace: str, asked: FileRequest, live: Object) -> Iterator[str]:
+def _relabel(run: RealRun, asked: FileRequest, live: Object) -> Iterator[str]:
     """Change the labels of a gateway that `deploy` made, and of the Secrets that the file fills."""
     patch = label_patch(live, asked.options.common_labels, asked.file_labels)
     if not patch or not is_ours(live):
@@ -145,14 +146,12 @@ def _relabel(cluster: Cluster, namespace: str, asked: FileRequest, live: Object)
     secrets = [secret_of(asked.gateway, live).name] if asked.keys is not None else []
     secrets += [names.remote_keys_name(asked.gateway)] if asked.remote_keys else []
     for name in secrets:
-        label_secret(cluster, namespace, name, patch["metadata"]["labels"])
-    cluster.merge(f"{gateways_path(namespace)}/{asked.gateway}", patch)
+        label_secret(run.cluster, run.namespace, name, patch["metadata"]["labels"])
+    run.cluster.merge(f"{gateways_path(run.namespace)}/{asked.gateway}", patch)
     yield f"updated the labels of the LLMGateway {asked.gateway}"
 
 
-def write_gateway(
-    cluster: Cluster, namespace: str, asked: FileRequest, live: Object | None, aliases: Targets
-) -> Iterator[str]:
+def write_gateway(run: RealRun, asked: FileRequest, live: Object | None, aliases: Targets) -> Iterator[str]:
     """Store the keys, then create or update the gateway. Yields what has changed."""
 
     def change(gateway: Object) -> tuple[Object, list[str]]:
@@ -168,22 +167,20 @@ def write_gateway(
     if record := annotations_of(label_patch(None, asked.options.common_labels, asked.file_labels)):
         new["metadata"]["annotations"] = annotations_of(new) | record
     if live is None:
-        cluster.create(gateways_path(namespace), new, dry_run=True)
+        run.cluster.create(gateways_path(run.namespace), new, dry_run=True)
     else:
-        yield from _relabel(cluster, namespace, asked, live)
+        yield from _relabel(run, asked, live)
     if asked.keys is not None:
-        yield from deploy_keys(
-            cluster, namespace, secret_of(asked.gateway, live), asked.keys, labels=asked.labels
-        )
-    yield from remote.store_keys(cluster, namespace, asked, live)
+        secret = secret_of(asked.gateway, live)
+        yield from deploy_keys(run.cluster, run.namespace, secret, asked.keys, labels=asked.labels)
+    yield from remote.store_keys(run, asked, live)
     if live is None:
-        cluster.create(gateways_path(namespace), new)
+        run.cluster.create(gateways_path(run.namespace), new)
         yield from (f"created LLMGateway {asked.gateway}", *lines)
     else:
-        yield from update_gateway(cluster, namespace, asked.gateway, change)
-        remote.drop_keys(
-            cluster, namespace, asked.gateway, remote.entries_of(live), remote.wanted_entries(asked, live)
-        )
+        yield from update_gateway(run.cluster, run.namespace, asked.gateway, change)
+        entries = remote.wanted_entries(asked, live)
+        remote.drop_keys(run.cluster, run.namespace, asked.gateway, remote.entries_of(live), entries)
 
 
 def gateway_notes(asked: FileRequest, live: Object | None, aliases: Targets) -> Iterator[str]:

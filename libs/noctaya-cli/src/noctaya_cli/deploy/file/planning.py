@@ -1,4 +1,4 @@
-"""Makes specs of a models file, compares them with its services, and plans the changes. Writes nothing."""
+"""Makes specs of a models file, and plans what only a file has: renamed and removed models."""
 
 import os
 from collections import defaultdict
@@ -11,17 +11,13 @@ from typing import Final
 from noctaya_api.model_source import ModelSourceError, parse_model_source
 from noctaya_core.source_server import server_of
 
-from noctaya_cli.cluster.access import Cluster
 from noctaya_cli.cluster.objects import condition
-from noctaya_cli.deploy.adapters import adapter_notes, with_adapters
-from noctaya_cli.deploy.applying import check_plan, is_deployed, lacks_token
-from noctaya_cli.deploy.last_run import LastRun, dropped, keeping, last_run
+from noctaya_cli.deploy.adapters import adapter_notes
+from noctaya_cli.deploy.changes import DeployPlan, Wanted, compare, plan_changes
 from noctaya_cli.deploy.local_copy import copy_problem
-from noctaya_cli.deploy.local_files import file_warnings, with_local_files
-from noctaya_cli.deploy.lookup import look_up, stored_model
-from noctaya_cli.deploy.new_weights import with_larger_cache, with_new_weights
-from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, has_new_source, record_of
-from noctaya_cli.deploy.target import may_create_runtimes, with_rules
+from noctaya_cli.deploy.ownership import has_new_source, record_of
+from noctaya_cli.deploy.run import Run
+from noctaya_cli.deploy.target import may_create_runtimes
 from noctaya_cli.deploy.updates import served_source, serves_former
 from noctaya_cli.deploy.variants import TOO_OLD
 from noctaya_cli.errors import OptionError
@@ -29,16 +25,12 @@ from noctaya_cli.manifests.templates import literal
 from noctaya_cli.models.file.key_file import read_key_file
 from noctaya_cli.models.file.reading import Entry, ModelsFile
 from noctaya_cli.models.file.remote import RemoteEntry, read_remote_key
-from noctaya_cli.models.settings.declared import CLUSTER_SETTINGS, FILE_SETTINGS
+from noctaya_cli.models.settings.declared import CLUSTER_SETTINGS
 from noctaya_cli.models.settings.selector import merged_labels
-from noctaya_cli.planner.engines import may_share_memory, named_engine, require_runtimes
-from noctaya_cli.planner.manifests import check_labels, idle_times, shared_storage_class, storage_class
-from noctaya_cli.planner.notes import not_resized
-from noctaya_cli.planner.planning import Plan, PlannedModel, plan
-from noctaya_cli.planner.rented import stored_warnings
+from noctaya_cli.planner.engines import named_engine, require_runtimes
+from noctaya_cli.planner.manifests import check_labels, shared_storage_class, storage_class
 from noctaya_cli.planner.spec import AdapterAccess, ModelSpec, entry_spec
-from noctaya_cli.planner.target import StoredModel, Target, value_at
-from noctaya_cli.planner.variants import variant_fields
+from noctaya_cli.planner.target import Target, value_at
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.objects import Object
 
@@ -175,94 +167,31 @@ def _spec(entry: Entry, options: ModelSpec, endpoint_of: Callable[[str], str]) -
 
 
 @dataclass(frozen=True, kw_only=True)
-class FilePlan:
-    """What becomes of each model. Names are those of services."""
+class FilePlan(DeployPlan):
+    """Also has the services whose models have another name now, or have left the file."""
 
-    changes: dict[str, PlannedModel] = field(default_factory=dict)
-    unchanged: dict[str, ModelSpec] = field(default_factory=dict)
-    failed: dict[str, str] = field(default_factory=dict)
-    """The reason for each model that can't be deployed as the file has it."""
-    replaced: list[str] = field(default_factory=list)
-    """Those of `changes` with a new source."""
     waiting: dict[str, str] = field(default_factory=dict)
     """The services that are not replaced yet, each with the new name under which its model is not ready."""
     ready: frozenset[str] = frozenset()
     """The services that are ready with the source that the file gives them."""
     leftovers: list[str]
     """The services that this gateway's file made and no longer has."""
-    drops: list[str] = field(default_factory=list)
-    """The options of earlier runs that this one leaves out."""
-    sharing: list[str] = field(default_factory=list)
-    """Lines that say which models fit together, and what is wrong with the unchanged ones."""
 
 
-def plan_file(
-    asked: FileRequest,
-    target: Target,
-    cluster: Cluster | None,
-    namespace: str,
-    services: Mapping[str, Object],
-    *,
-    keep: bool,
-    prune: bool = False,
-    dry_run: bool = False,
-) -> FilePlan:
+def plan_file(run: Run, asked: FileRequest, target: Target, services: Mapping[str, Object]) -> FilePlan:
     """Plan the file, and have the server check the outcome. A dry run plans unchanged models too.
 
     `services` are those of the namespace. Raises OptionError and ClusterError for what concerns all models.
     """
-    _check_options(asked.options, target, dry_run=dry_run)
+    _check_options(asked.options, target, dry_run=run.is_dry)
     _check_release(asked, target)
-    target = with_rules(target, cluster, namespace) if cluster else target
-    server = None if dry_run else cluster
+    server = None if run.is_dry else run.cluster
     if server and any(each.method for pool in target.pools for each in pool.accelerators.values()):
         target = replace(target, may_add_sharing=may_create_runtimes(server))
-    result = FilePlan(leftovers=_leftovers(asked, services), ready=_ready(asked, services))
-    specs, stored, lasts = list[ModelSpec](), dict[str, StoredModel](), dict[str, LastRun | None]()
-    for written in asked.models:
-        name, live = written.name, services.get(written.name)
-        lasts[name] = last = _last_options(name, live, target) if live else None
-        spec = with_local_files(written, target)
-        spec = keeping(last, spec) if last and keep else spec
-        spec = with_adapters(spec, cluster, namespace, live, keeps_secret=spec.secret != written.secret)
-        result.sharing.extend((*adapter_notes(spec, live), *_taken_names(spec, services, asked.gateway)))
-        try:
-            if live:
-                is_current = bool(server and _is_current(spec, live, target, server, namespace))
-                stored[name] = stored_model(spec, live, is_current=is_current)
-            specs.append(spec)
-        except OptionError as error:
-            result.failed[name] = str(error)
-    current = {name for name, each in stored.items() if each.is_current}
-    result.unchanged.update((each.name, each) for each in specs if each.name in current)
-    lives = {name: each.service for name, each in stored.items()}
-    # Unchanged models are listed at their hubs only if they may have to make room.
-    may_resize = any(each.name not in current and may_share_memory(each, target) for each in specs)
-    specs = [
-        look_up(each, cluster, namespace, lives.get(each.name), dry_run=dry_run)
-        if may_resize or each.name not in current
-        else replace(each, problem="it was not looked up")
-        for each in specs
-    ]
-    planned = plan(specs, target, Plan(stored=stored))
-    result.failed.update(planned.failures)
-    result.sharing.extend(
-        each.text if each.code == "together" else f"{each.level}: {each.text}" for each in planned.notes
-    )
-    for spec in (each for each in specs if each.name in current - planned.models.keys()):
-        warnings = (*stored_warnings(spec, lives[spec.name], target), *file_warnings(spec))
-        result.sharing.extend(f"{spec.name}: {each}" for each in warnings)
-    for name, model in planned.models.items():
-        _add_change(result, model, target, cluster, lives.get(name), prune=prune, dry_run=dry_run)
-        if model.spec.is_fallback and model.placement.count and not model.spec.min_replicas:
-            result.sharing.append(
-                f"note: the fallback {name} takes an accelerator, so it sleeps when it is idle; "
-                "`preload: true` with `sleepAfter: never` keeps it awake"
-            )
-        if name in result.changes and (last := lasts[name]):
-            result.drops.extend(
-                f"{each} ({name})" for each in dropped(last, model.spec, model.manifest, namespace)
-            )
+    models = [compare(run, each, services.get(each.name), target) for each in asked.models]
+    planned = plan_changes(run, models, target, server=server)
+    result = FilePlan(**vars(planned), leftovers=_leftovers(asked, services), ready=_ready(asked, services))
+    result.notes[:0] = (line for each in models for line in _variant_notes(each, services, asked.gateway))
     if server:
         uris = {each.name: each.uri for each in asked.models}
         served = {name: served_source(services[name]) for name in result.replaced}
@@ -284,60 +213,12 @@ def _check_release(asked: FileRequest, target: Target) -> None:
         raise OptionError(TOO_OLD)
 
 
-def _taken_names(spec: ModelSpec, services: Mapping[str, Object], gateway: str) -> Iterator[str]:
+def _variant_notes(model: Wanted, services: Mapping[str, Object], gateway: str) -> Iterator[str]:
+    spec = model.spec
+    yield from adapter_notes(spec, model.live)
     for name in (each.name for each in spec.variants if each.name in services):
         if value_at(services[name], "status.gateway", "") == gateway:
             yield f"warning: the LLMService {name} has the name of a variant of {spec.name}; remove one"
-
-
-def _is_current(spec: ModelSpec, live: Object, target: Target, cluster: Cluster, namespace: str) -> bool:
-    if not is_deployed(spec, live, target):
-        return False
-    # The digest can't tell the default idle time from a stated one, which differ on rented nodes.
-    if (record := record_of(live)) and record.stated is not None and {*record.stated} != {*spec.stated}:
-        return False
-    if record and not record.has_variants(variant_fields(spec)):  # as after retraining
-        return False
-    # The digest lacks `preload`, for which a service must be kept warm.
-    if spec.preload and PRELOADED not in annotations_of(live) and record:
-        is_warm = value_at(record.fields, "spec.scaling.keepWarm", "")
-        if "keepWarm" in idle_times(spec, target) and not is_warm:
-            return False
-    return not lacks_token(cluster, spec, live, namespace)
-
-
-def _add_change(
-    result: FilePlan,
-    model: PlannedModel,
-    target: Target,
-    cluster: Cluster | None,
-    live: Object | None,
-    *,
-    prune: bool,
-    dry_run: bool,
-) -> None:
-    """Add a model to the changes, if the server accepts its objects."""
-    name = model.spec.name
-    replaces = live is not None and has_new_source(model.spec, live)
-    try:
-        if cluster and live and replaces:
-            model = with_new_weights(model, live, target, cluster, prune=prune)
-        elif cluster and live:
-            model = with_larger_cache(model, live, target, cluster)
-        if cluster and not dry_run:
-            check_plan(cluster, model, [model.new_runtime] if model.new_runtime else [], live)
-    except OptionError as error:
-        if name in result.unchanged:
-            result.sharing.append(str(not_resized(name, str(error))))
-        else:
-            result.failed[name] = str(error)
-        return
-    if name in result.unchanged:
-        del result.unchanged[name]
-        result.sharing.append(f"{name} is resized to make room, which restarts it if it runs")
-    result.changes[name] = model
-    if replaces:
-        result.replaced.append(name)
 
 
 def _spare_sources(result: FilePlan, uris: Mapping[str, str], old: Mapping[str, str]) -> None:
@@ -390,8 +271,6 @@ def _ready(asked: FileRequest, services: Mapping[str, Object]) -> frozenset[str]
 
 def _check_options(options: ModelSpec, target: Target, *, dry_run: bool) -> None:
     if not dry_run:
-        if target.missing:
-            raise OptionError("\n".join(target.missing))
         require_runtimes(target)
     if options.runtime:
         named_engine(options.runtime, target)
@@ -408,12 +287,3 @@ def _leftovers(asked: FileRequest, services: Mapping[str, Object]) -> list[str]:
         and record.file_gateway == asked.gateway
         and not services[name]["metadata"].get("deletionTimestamp")
     ]
-
-
-def _last_options(name: str, live: Object, target: Target) -> LastRun | None:
-    """The last run without the file's settings: one that was taken out of the file is meant to go."""
-    last, record = last_run(name, live, target), record_of(live)
-    if last and record and record.file_gateway:
-        from_options = CLUSTER_SETTINGS.difference(record.stated or ())
-        return replace(last, spec=last.spec.without(FILE_SETTINGS.keys() - from_options))
-    return last

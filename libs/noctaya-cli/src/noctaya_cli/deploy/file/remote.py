@@ -14,6 +14,7 @@ from noctaya_cli.deploy.fallbacks import lost_fallback_notes
 from noctaya_cli.deploy.file.planning import FileRequest
 from noctaya_cli.deploy.gateways import alias_patch, aliases_of, recorded_aliases, update_gateway
 from noctaya_cli.deploy.ownership import annotations_of
+from noctaya_cli.deploy.run import RealRun
 from noctaya_cli.errors import OptionError
 from noctaya_cli.models.file.reading import Entry
 from noctaya_cli.models.file.remote import RemoteEntry, is_loopback
@@ -109,12 +110,12 @@ def add_to_patch(patch: Object, asked: FileRequest, gateway: Object | None) -> l
     ]
 
 
-def store_keys(cluster: Cluster, namespace: str, asked: FileRequest, live: Object | None) -> Iterator[str]:
+def store_keys(run: RealRun, asked: FileRequest, live: Object | None) -> Iterator[str]:
     """Write the keys that differ from those in the Secret. Yields a line for each."""
     owners = {_secret_key(asked.remotes[name], live): name for name in asked.remote_keys}
     keys = {key: asked.remote_keys[name] for key, name in owners.items()}
     secret = names.remote_keys_name(asked.gateway)
-    for key in store_entries(cluster, namespace, secret, keys, labels=asked.labels):
+    for key in store_entries(run.cluster, run.namespace, secret, keys, labels=asked.labels):
         yield f"stored the key for {owners[key]} in the Secret {secret}"
 
 
