@@ -21,8 +21,6 @@ from noctaya_api.conditions import (
     WaitCause,
 )
 
-from noctaya_cli.text import status_text
-
 
 class CommandReason(StrEnum):
     """What `noctaya` finds itself, asking gateways, scalers and the cluster; no condition has these."""
@@ -477,9 +475,9 @@ _HELD_BY_VOLCANO: Final = Remedy(
 )
 
 
-def remedy(reason: str, message: str = "") -> Remedy | None:
+def remedy(reason: str, message: str = "", *, of_download: bool = False) -> Remedy | None:
     """Advice on a reason, which its message may narrow down; None when nothing has to be done."""
-    if reason == WaitCause.UNSCHEDULABLE and (shortage := _shortage(message)):
+    if reason == WaitCause.UNSCHEDULABLE and (shortage := _shortage(message, of_download=of_download)):
         return shortage
     if reason == WaitCause.UNSCHEDULABLE and "pod group is not ready" in message:
         return _HELD_BY_VOLCANO
@@ -489,14 +487,14 @@ def remedy(reason: str, message: str = "") -> Remedy | None:
     return found
 
 
-def _shortage(message: str) -> Remedy | None:
+def _shortage(message: str, *, of_download: bool) -> Remedy | None:
     """Advise on a scheduler's message by which nodes suit the Pod, and only lack CPU or memory."""
     lacking = sorted(set(re.findall(r"Insufficient ([\w./-]*\w)", message)))
     if not lacking or not set(lacking) <= {"cpu", "memory"}:
         return None
     resources = " and ".join(lacking).replace("cpu", "CPU")
     action = "Stop other Pods, or add a node."
-    if not message.startswith(status_text.DOWNLOAD_WAITS):
+    if not of_download:
         fields = " and ".join(f"`spec.resources.{name}`" for name in lacking)
         action = f"Lower {fields} if the model can do with less, stop other Pods, or add a node."
     return Remedy(

@@ -101,6 +101,8 @@ class Problem:
     since: str = ""
     remedy: str = ""
     """What the status itself advises."""
+    of_download: bool = False
+    """Whether the Pod without a node is that of the download."""
 
     @property
     def text(self) -> str:
@@ -497,7 +499,9 @@ def _all_problems(status: Mapping[str, Any]) -> tuple[Problem, ...]:
     if _is_explained(field(status, "turn"), found):
         return found
     reason = cause if cause in set(WaitCause) else WaitCause.UNSCHEDULABLE
-    return (Problem(condition="Scheduling", reason=reason, message=_wait_text(wait)), *found)
+    of_download = bool(wait.get("download"))
+    first = Problem(condition="Scheduling", reason=reason, message=_wait_text(wait), of_download=of_download)
+    return (first, *found)
 
 
 def _with_rollback(problems: tuple[Problem, ...], status: Mapping[str, Any]) -> tuple[Problem, ...]:
