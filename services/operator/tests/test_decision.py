@@ -201,7 +201,7 @@ def test_a_download_has_recovered_when_it_succeeds_and_not_when_it_is_tried_agai
         for _ in range(3):  # the outcome is reported, a failed Job is deleted, another is created
             before, facts = facts.status, later(after_pass(facts), 3600)
             reasons += [event.reason for event in events_of(before, facts.status)]
-    assert reasons == ["PrewarmFailed", "PrewarmFailed", "BackendRecovered"]
+    assert reasons == ["PrewarmFailed", "BackendRecovered"]
 
 
 def test_g9_a_failure_reaches_the_status_at_once_and_the_gateways_after_a_minute() -> None:

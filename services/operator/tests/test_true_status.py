@@ -70,3 +70,16 @@ async def test_keys_that_an_llmgateway_cannot_read_are_named():
         await world.settle(120)
         assert not complaint(world)
         assert (await world.ask(key="sk-of-this-test")).ok
+
+
+@simulated
+async def test_a_missing_source_stays_named_while_its_download_is_tried_again():
+    async with World() as world:
+        await world.create(model={"source": {"uri": "hf://org/later"}}, cache={"strategy": "PerReplica"})
+        await world.until(lambda: complaint(world))
+        with pytest.raises(TimeoutError):
+            await world.until(lambda: "hf://org/later does not exist" not in complaint(world), within=900)
+
+        world.outside.sources["hf://org/later"] = world.outside.sources["hf://org/model"]
+        await world.until(lambda: not complaint(world), within=900)
+        assert (await world.ask()).ok

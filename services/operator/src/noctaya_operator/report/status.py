@@ -30,6 +30,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
     KeepStatus,
     LLMServiceStatus,
     ModelStatus,
+    PrewarmState,
     StandbyState,
 )
 from noctaya_core.standby.plan import memory_note
@@ -84,7 +85,7 @@ def succeeded(snapshot: Snapshot, state: ServiceState) -> LLMServiceStatus:
     notes = "; ".join((autoscaling.message, *plan.notes, *state.notes, *_memory_notes(plan, state)))
     verdicts = {
         ConditionType.READY: _ready(phase, plan, state),
-        ConditionType.DEGRADED: _degraded(phase, state, before),
+        ConditionType.DEGRADED: _degraded(phase, state, snapshot),
         ConditionType.AUTOSCALING_READY: Verdict(autoscaling.holds, autoscaling.reason, notes),
     }
     if (failure := in_force(failed)) is not None and not verdicts[ConditionType.DEGRADED].holds:
@@ -411,15 +412,28 @@ def _available(count: int) -> Verdict:
     return Verdict(True, Reason.AVAILABLE, f"{_replicas_are(count)} ready")
 
 
-def _degraded(phase: Phase, state: ServiceState, before: LLMServiceStatus) -> Verdict:
+def _during_retry(state: ServiceState, snapshot: Snapshot) -> Verdict:
+    """Keep showing a download's failure until a try receives data, or its owner has asked for that try."""
+    failure = failure_of(snapshot.status)
+    before = snapshot.status.prewarm
+    # The pass in which the operator deletes a failed Job already reports the next one as pending.
+    is_deleted_by_owner = snapshot.job is None and before is not None and before.state is PrewarmState.FAILED
+    is_edited = snapshot.status.observed_generation != generation_of(snapshot.service)
+    receives_data = state.prewarm is not None and bool(state.prewarm.bytes_done)
+    if failure is None or is_deleted_by_owner or is_edited or receives_data:
+        return Verdict(False, Reason.PROGRESSING, RETRYING)
+    return Verdict(True, failure.reason, failure.message)
+
+
+def _degraded(phase: Phase, state: ServiceState, snapshot: Snapshot) -> Verdict:
     if state.finding.hard:
         return Verdict(True, state.finding.reason, state.finding.message)
     if state.job is JobState.FAILED:
         message = prewarm_failure(state.prewarm)
         return Verdict(True, StepReason.PREWARM_FAILED, message)
     downloading = state.prewarm is not None and state.job is not JobState.COMPLETE
-    if downloading and open_failure(before) == StepReason.PREWARM_FAILED:
-        return Verdict(False, Reason.PROGRESSING, RETRYING)
+    if downloading and open_failure(snapshot.status) == StepReason.PREWARM_FAILED:
+        return _during_retry(state, snapshot)
     if phase is Phase.SCALED_TO_ZERO:
         return Verdict(False, Reason.INACTIVE, "no replica is running")
     if phase in {Phase.READY, Phase.STANDBY}:
