@@ -5,6 +5,8 @@
     until served  it stays if it is complete, as the proof of the other revision's weights
     Verified      it removes all other weights, and then only SERVICE-prewarm remains
 
+Without a policy, it removes the weights that a download had to spare because a replica was reading them.
+
 Each of these Jobs keeps the weights of the only other Job, so no complete Job outlives its weights.
 """
 
@@ -27,11 +29,12 @@ from noctaya_operator.decide.consent import job_hash
 from noctaya_operator.decide.create_once import size_of
 from noctaya_operator.decide.update.jobs import brings
 from noctaya_operator.decide.update.record import downloaded_commit
-from noctaya_operator.decide.weights import State
+from noctaya_operator.decide.weights import State, reads_planned_weights
 from noctaya_operator.decide.writes import Verb, Write, create_or_adopt, owned
 from noctaya_operator.judge.pod_wait import created_at
 from noctaya_operator.judge.prewarm import prewarm_status, with_progress
 from noctaya_operator.judge.start import live_stamp
+from noctaya_operator.judge.state import backend_state
 from noctaya_operator.kube.objects import (
     Key,
     Object,
@@ -41,12 +44,12 @@ from noctaya_operator.kube.objects import (
     deleting,
     time_of,
 )
-from noctaya_operator.kube.pods import INIT, MAIN, active, container_statuses, node_of, state_of
+from noctaya_operator.kube.pods import INIT, MAIN, active, container_statuses, is_ready, node_of, state_of
 from noctaya_operator.kube.resources import PVCS
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.ownership import check_ownership, is_orphan_of
 from noctaya_operator.plan.cache import check_shared_claim
-from noctaya_operator.plan.download import JobState, job_state
+from noctaya_operator.plan.download import JobState, completion_time, job_state
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.prewarm import DownloadSite, Way, mentions
 from noctaya_operator.plan.revision import Update, stamp_of
@@ -60,6 +63,8 @@ from noctaya_operator.snapshot import Snapshot, engines, pods_of
 
 _STEP: Final = StepReason.APPLY_PREWARM_JOB
 _ATTEMPT: Final = f"{names.GROUP}/update-attempt"
+_SPARED: Final = f"{names.GROUP}/spared-weights"
+"""An annotation of the Job whose download has left the former weights in the cache."""
 _FINAL_REASONS: Final = frozenset({"NotFound", "Refused", "BadSettings"})
 """The agent's reasons that only an edit overcomes."""
 _NOT_IN_REGISTRY: Final = re.compile(r": not found$|(manifest|name) unknown|with status 404")
@@ -128,7 +133,52 @@ def _after_download(snapshot: Snapshot, job: Object | None, weights: State) -> S
         return Staging()
     if update is not None and update.good is not None and update.good.awaits_answer:
         return Staging()  # the former weights stay until a client has got an answer
+    return _remove_unused(snapshot, job, weights)
+
+
+def _remove_unused(snapshot: Snapshot, job: Object | None, weights: State) -> Staging:
+    if _spares_weights(snapshot) or _SPARED in annotations_of(snapshot.job or {}):
+        return _remove_spared(snapshot, job, weights)
     return _clean_up(snapshot, job) if weights is State.THERE else _removal(snapshot, job)
+
+
+def _spares_weights(snapshot: Snapshot) -> bool:
+    """Tell whether the download leaves weights that its owner has given up, because a replica reads them."""
+    plan = snapshot.plan
+    if not (plan.consent.prune and engines(snapshot.pods) and _directory_to_keep(plan, plan)):
+        return False
+    if plan.names.jobs_swapped or reads_planned_weights(plan, snapshot.objects.get(plan.names.backend)):
+        return False
+    return brings(snapshot.job, plan) and not mentions(snapshot.job, names.ENV_PREWARM_PRUNE)
+
+
+def _remove_spared(snapshot: Snapshot, job: Object | None, weights: State) -> Staging:
+    """Note on the download that it spares weights, and remove those once a replica has loaded its own."""
+    plan = snapshot.plan
+    if _SPARED not in annotations_of(snapshot.job or {}):
+        return _note_spared(plan, "true")
+    if job is not None:
+        if not brings(job, plan):
+            return _removal(snapshot, job)
+        return Staging() if job_state(job) is JobState.RUNNING else _note_spared(plan, None)
+    keep = _directory_to_keep(plan, plan)
+    if keep and weights is State.THERE and _serves_only_new_weights(snapshot):
+        return Staging(writes=[_keep_only(snapshot, keep)])
+    return Staging()
+
+
+def _note_spared(plan: ServicePlan, value: str | None) -> Staging:
+    patch = {"metadata": {"annotations": {_SPARED: value}}}
+    return Staging(writes=[Write(Verb.PATCH, plan.names.prewarm_job, _STEP, patch, optional=True)])
+
+
+def _serves_only_new_weights(snapshot: Snapshot) -> bool:
+    pods = engines(snapshot.pods)
+    downloaded = completion_time(snapshot.job) or snapshot.now
+    if not any(map(is_ready, pods)) or any(created_at(pod, snapshot.now) < downloaded for pod in pods):
+        return False
+    backend = backend_state(snapshot)
+    return reads_planned_weights(snapshot.plan, backend.deployment) and not backend.rolling
 
 
 def _is_void(job: Object, snapshot: Snapshot) -> bool:
@@ -288,9 +338,15 @@ def _clean_up(snapshot: Snapshot, job: Object | None) -> Staging:
         return Staging()  # a replica may still read the other weights
     ref = plan.names.spare_job
     writes = [Write(Verb.DELETE, ref, _STEP, job, optional=True)] if job else []
-    plan = plan.at_commit(downloaded_commit(snapshot))  # it would refill a cache that was emptied meanwhile
+    return Staging(writes=[*writes, _keep_only(snapshot, keep)])
+
+
+def _keep_only(snapshot: Snapshot, keep: str) -> Write:
+    """Create the Job that removes all weights but those in the directory `keep`."""
+    # It would refill a cache that was emptied meanwhile.
+    plan = snapshot.plan.at_commit(downloaded_commit(snapshot))
     new = _render(snapshot, replace(plan, names=plan.names.swapped()), keep=keep, is_there=True)
-    return Staging(writes=[*writes, Write(Verb.CREATE, ref, _STEP, new, optional=True)])
+    return Write(Verb.CREATE, plan.names.spare_job, _STEP, new, optional=True)
 
 
 def _directory_to_keep(good: ServicePlan, writer: ServicePlan) -> str:

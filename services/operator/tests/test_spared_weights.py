@@ -1,0 +1,24 @@
+"""Without an update policy, the weights that a replica was reading go once the new ones are loaded."""
+
+import pytest
+from noctaya_operator.kube.resources import JOBS
+from world import World, simulated
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize(("source", "stay"), [("hf://org/new", False), ("hf://org/corrupt", True)])
+@simulated
+async def test_the_former_weights_stay_only_if_the_new_ones_do_not_load(source, stay):
+    async with World() as world:
+        await world.create(cache={"prewarm": True, "replace": True})
+        former = await world.ask()
+        await world.settle(10)
+
+        await world.change(model={"source": {"uri": source}})
+        await world.until(lambda: former.pod.has_ended)
+        assert world.cached() == {former.source, source}
+
+        await world.settle(900)
+        assert world.cached() == ({former.source, source} if stay else {source})
+        assert world.names_of(JOBS) == ["chat-prewarm"]
