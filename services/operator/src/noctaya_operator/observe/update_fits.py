@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import replace
 
 from noctaya_operator.decide.turns.contenders import policy_of
+from noctaya_operator.decide.turns.room import lacks_room
 from noctaya_operator.decide.turns.room_claims import awaits_claim
 from noctaya_operator.decide.turns.room_pods import is_replica
 from noctaya_operator.decide.update.fit import (
@@ -50,13 +51,26 @@ class UpdateFits:
             return snapshot
 
         former = stand_in(good, waiting) if good else None
-        replicas = filter(is_replica, self._caches.reflectors[PODS].cache)
+        replicas = list(filter(is_replica, self._caches.reflectors[PODS].cache))
         placed = [pod for pod in replicas if node_of([pod]) and not finished(pod)]
+        rivals = [pod for pod in replicas if lacks_room(pod) and self._is_rival(pod, snapshot)]
         async with self._reading:
-            room = await self._room.read([checkable(pod) for pod in (waiting, former) if pod], placed)
+            room = await self._room.read(
+                [checkable(pod) for pod in (waiting, former, *rivals) if pod], placed
+            )
         kept = [pod for pod in filter(active, placed) if self._never_yields(pod, snapshot)]
-        fit = update_fit(snapshot, room, waiting=waiting, former=former, placed=placed, kept=kept)
+        fit = update_fit(
+            snapshot, room, waiting=waiting, former=former, placed=placed, kept=kept, rivals=rivals
+        )
         return replace(snapshot, update_fit=fit)
+
+    def _is_rival(self, pod: Object, snapshot: Snapshot) -> bool:
+        """Tell whether a replica is another service's, and both that one and this one are kept awake."""
+        key = service_of(pod)
+        if key is None or key == key_of(snapshot.service) or not snapshot.plan.min_replicas:
+            return False
+        policy = policy_of(self._caches.get(LLM_SERVICES, key) or {}, snapshot.now)
+        return policy is not None and max(policy.scaling.min, policy.awake) > 0
 
     def _never_yields(self, pod: Object, snapshot: Snapshot) -> bool:
         """Tell whether a replica is another service's, and no turn would stop it for this one."""

@@ -80,8 +80,12 @@ def update_fit(
     former: Object | None,
     placed: Sequence[Object],
     kept: Sequence[Object],
+    rivals: Sequence[Object] = (),
 ) -> UpdateFit:
-    """Judge the `waiting` Pod. `placed` are all replicas, and `kept` those of others that never yield."""
+    """Judge the `waiting` Pod. `placed` are all replicas, and `kept` those of others that never yield.
+
+    `rivals` are the waiting Pods of others that would never give a place back.
+    """
     own = [pod for pod in engines(snapshot.pods) if node_of([pod])]
     running = list(filter(active, own))
     deployment = snapshot.objects.get(snapshot.plan.names.backend)
@@ -97,6 +101,9 @@ def update_fit(
     is_modest = snapshot.update_fit.asks_no_more
     # What can't be worked out is tried, as long as a rollback can undo it.
     can_go_back = snapshot.update is not None and snapshot.update.good_plan is not None
+    if can_go_back and can_stop_one and _has_heir(room, rivals, placed, running):
+        shortage = "another model that is kept awake waits for the old replica's place, and would take it"
+        return UpdateFit(former_would_fit=True, shortage=shortage)
     is_worth_a_try = can_go_back and _is_unknown(room, waiting)
     is_worth_a_try |= would_fit(waiting) and _has_hidden_limit(room, waiting, can_go_back=can_go_back)
     leaving = own if can_stop_one else filter(deleting, own)
@@ -108,6 +115,18 @@ def update_fit(
         room_can_be_made=takes_over or can_be_made,
         former_would_fit=former is not None and would_fit(former),
         shortage=room.shortage(waiting) if room.nodes.candidates.nodes else "",
+    )
+
+
+def _has_heir(
+    room: ClusterRoom, rivals: Sequence[Object], placed: Sequence[Object], running: Sequence[Object]
+) -> bool:
+    """Tell whether only the working replicas among the `running` ones keep a rival out."""
+    working = {key_of(pod) for pod in running if is_ready(pod)}
+    others = [pod for pod in placed if key_of(pod) not in working]
+    return any(
+        _fits(room, options, others, ()) and not _fits(room, options, placed, ())
+        for options in map(room.options, rivals)
     )
 
 
