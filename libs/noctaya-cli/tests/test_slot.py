@@ -10,6 +10,7 @@ from noctaya_api.keep import parse_keep
 from noctaya_cli.local.events import EventLog
 from noctaya_cli.local.plan.gateway_plan import failure_file
 from noctaya_cli.local.reload.slot import Slot, SlotHost
+from noctaya_cli.local.reload.slot_state import SlotState, Weights
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.timeline import TimelineRecorder
@@ -57,14 +58,12 @@ async def test_a_service_that_is_removed_during_a_drain_forgets_its_pin(tmp_path
     failures = failure_file(tmp_path, plan.name)
     generation = json.loads(failures.read_text())["generation"]
     running = asyncio.create_task(slot.run())
-    slot.wanted = replace(plan, container=replace(plan.container, arguments=("other",)))
-    slot.follow()
+    slot.want(replace(plan, container=replace(plan.container, arguments=("other",))))
     await draining.wait()
     assert requests.keep(None) == PIN, "the next engine of an edited service keeps the pin"
     assert json.loads(failures.read_text())["generation"] != generation, "earlier failures refuse no request"
 
-    slot.wanted = None
-    slot.follow()
+    slot.remove()
     assert requests.keep(None) is None
     refusal = json.loads(failures.read_text())
     assert refusal["message"] == "tiny was removed from this run"
@@ -75,3 +74,25 @@ async def test_a_service_that_is_removed_during_a_drain_forgets_its_pin(tmp_path
     drained.set()
     await running
     assert (requests.keep(None), requests.stop()) == (None, None)
+
+
+async def test_a_service_that_is_removed_before_it_opens_ends_although_its_name_comes_back() -> None:
+    state = SlotState()
+    state.await_weights()
+    state.remove()
+    state.serve()
+    assert not state.has_opened
+
+    state.open()
+    assert state.is_ending
+    await state.until_ending()
+
+    state.renew()
+    assert not state.is_ending
+    assert state.weights is Weights.PRESENT
+
+
+def test_the_end_of_a_successors_download_leaves_a_service_its_weights() -> None:
+    state = SlotState()
+    state.stop(ends_download=True)
+    assert state.weights is Weights.PRESENT

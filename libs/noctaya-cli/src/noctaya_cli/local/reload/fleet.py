@@ -169,8 +169,10 @@ class Fleet:
         needed = [*plans, *(plan for plan in self._ways_back() if plan.name in wanted)]
         self._downloads.want(plan.weights for plan in needed if plan.weights is not None)
         for slot in self._slots.values():
-            slot.wanted = wanted.get(slot.name)
-            slot.follow()
+            if slot.name in wanted:
+                slot.want(wanted[slot.name])
+            else:
+                slot.remove()
         for name in new:
             self._slots[name] = Slot(wanted[name], url=self._url_of(name), host=self._host)
             self._unstarted.put_nowait(self._slots[name])

@@ -1,7 +1,6 @@
 """One service name in a run, and the `LocalService` that has it at the moment."""
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 
@@ -10,19 +9,18 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
 from noctaya_cli.local.events import EventKind, EventLog, note_event
 from noctaya_cli.local.plan.remote import without_fallback
-from noctaya_cli.local.plan.service_plan import DiskCache, Download, ServicePlan
+from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
+from noctaya_cli.local.reload.download_log import DownloadLog
 from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
+from noctaya_cli.local.reload.slot_state import Goal, SlotState, Weights
 from noctaya_cli.local.reload.update import Update
 from noctaya_cli.local.reload.variants import Variants
-from noctaya_cli.local.sentences import describe_progress
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import Phase, ServiceStatus
-from noctaya_cli.local.weights import Downloads, Transfer, describe_location
+from noctaya_cli.local.weights import Downloads, Transfer
 from noctaya_cli.models.on_disk.model_files import ModelFiles, as_known
 
-PROGRESS_INTERVAL = 10.0
-"""Seconds between two events about the progress of one download."""
 INTERRUPTED = "noctaya run was stopped, and resumes the download when it is started again"
 _ROLLED_BACK = "the engine with this adapter has failed, and the previous settings are running"
 _NO_BASE = "the download of its model has failed"
@@ -56,12 +54,12 @@ class Slot:
     A plan with the same engine applies at once. For another engine, the service goes on until the new weights
     are there, and is then drained and replaced. The gateway holds its requests meanwhile. A service with
     several replicas replaces them one after the other, if both engines can serve together.
+    `slot_state` has the states that it passes through.
     """
 
     def __init__(self, plan: ServicePlan, *, url: str, host: SlotHost) -> None:
         self.name = plan.name
-        self.wanted: ServicePlan | None = plan
-        """None once it is removed. Call `follow` after a change."""
+        self._wanted: ServicePlan | None = plan
         self.transfer: Transfer | None = None
         """The download that `wanted` waits for."""
         self.former: ServicePlan | None = None
@@ -83,13 +81,14 @@ class Slot:
         """The version of its files that is served. A plan may have caught them in the middle of a copy."""
         self._url = url
         self._host = host
-        self._reported_at = 0.0
-        self._failure_reported = self._announced = False
-        self._location = ""
-        self._stopped = self._interrupted = self._withdrawn = False
-        self.has_weights = True
-        self._ending = asyncio.Event()
+        self._state = SlotState()
+        self._download_log = DownloadLog(plan.name, host.events, retries=host.retries)
         self._start_service(plan)
+
+    @property
+    def wanted(self) -> ServicePlan | None:
+        """The plan of the last edit; None if that has removed the service."""
+        return self._wanted
 
     @property
     def plan(self) -> ServicePlan:
@@ -97,7 +96,7 @@ class Slot:
         running, wanted = self.service.plan, self._chosen
         if self.wanted is None:
             return without_fallback(running)  # or the fallback would get the requests that it refuses
-        if not self._ending.is_set():
+        if not self._state.is_ending:
             return (
                 during_rollout(self.former, running) if self.former and self.service.is_rolling else running
             )
@@ -109,12 +108,12 @@ class Slot:
         """Whether a request would get an answer from a model."""
         if self.wanted is None or self.service.file_watch.awaits_adapters:
             return False
-        return self._opened and self.has_weights
+        return self._state.has_opened and self._state.weights is Weights.PRESENT
 
     def status(self) -> ServiceStatus:
         """A snapshot for people, for whom a download that they have stopped is no failure."""
         status = self._with_variants(self.service.status())
-        if self._interrupted and not self.has_weights:
+        if self._state.weights is Weights.INTERRUPTED:
             return replace(status, phase=Phase.PREWARMING, reason=INTERRUPTED)
         return status
 
@@ -137,6 +136,21 @@ class Slot:
         self.variants.report(self.plan, wanted=self._equipped, failure=failure)
         return self.variants.table
 
+    def want(self, plan: ServicePlan) -> None:
+        """Serve this plan, also if the service was being removed."""
+        self._wanted = plan
+        self._state.serve()
+        self.follow()
+
+    def remove(self) -> None:
+        """End the service without a successor."""
+        was_served = self._state.goal is Goal.SERVE
+        self._wanted = None
+        self._state.remove()
+        self.follow()
+        if was_served:
+            self.service.withdraw()
+
     def follow(self) -> None:
         """Act on `wanted`, and on the state of its download and its adapters."""
         if self.wanted is not None:
@@ -150,12 +164,12 @@ class Slot:
         if are_coming:  # before the end of a download lets a replica start
             self.service.file_watch.await_adapters(are_coming=True)
         self._bring_to(self._chosen if self.wanted else None)
-        if not (are_coming or self._ending.is_set()):
+        if not (are_coming or self._state.is_ending):
             self.service.file_watch.await_adapters(are_coming=False)
         self._review()
 
     def _adapters_changed(self) -> None:
-        if not self._stopped:
+        if self._state.goal is not Goal.STOP:
             self.follow()
             self._host.changed()
 
@@ -169,7 +183,7 @@ class Slot:
         return plan if files == plan.files else replace(plan, files=files)
 
     def _review(self) -> None:
-        if self._stopped or self._ending.is_set():
+        if self._state.goal is Goal.STOP or self._state.is_ending:
             return
         was_rolled_back, way_back = self.update.is_rolled_back, self.update.way_back
         good = self.update.last_good
@@ -179,7 +193,7 @@ class Slot:
             asyncio.get_running_loop().call_soon(self._adapters_changed)
         if self.update.is_rolled_back != was_rolled_back:
             self.follow()
-            if self._ending.is_set():
+            if self._state.is_ending:
                 self.service.retire()  # or a waiting request would start the failed engine once more
             self._host.changed()
         elif self.update.way_back != way_back:
@@ -189,11 +203,7 @@ class Slot:
         service = self.service
         self._follow_transfer(self._host.downloads.missing(wanted.weights) if wanted is not None else None)
         service.set_prompt_cache(wanted.prompt_cache if wanted else DiskCache())
-        if wanted is None and not self._withdrawn:
-            service.withdraw()
-        self._withdrawn = wanted is None
-        if wanted is None or self._ending.is_set():
-            self._ending.set()
+        if wanted is None or self._state.is_ending:
             return
         awaits_adapters = self.variants.are_awaited(wanted)
         if not awaits_adapters and self._can_change_in_place(wanted):
@@ -204,13 +214,13 @@ class Slot:
             self._update(plan)
         if not same_engine:
             is_complete = self.transfer is None and not awaits_adapters
-            if is_complete or not self.has_weights:
-                self._ending.set()
+            if is_complete or self._state.weights is Weights.AWAITED:
+                self._state.end()
         elif self.transfer is not None:
-            self.has_weights = False
+            self._state.await_weights()
             service.set_prewarm(self.transfer.status())
-        elif not self.has_weights:
-            self.has_weights = True
+        elif self._state.weights is Weights.AWAITED:
+            self._state.receive_weights()
             service.set_prewarm(PrewarmStatus(state=PrewarmState.COMPLETE))
 
     def _can_change_in_place(self, wanted: ServicePlan) -> bool:
@@ -229,53 +239,57 @@ class Slot:
 
     def interrupt(self) -> None:
         """The run stops: requests that wait for a download, or for the next engine, wait in vain."""
-        self._stopped = True
+        ends_download = self.transfer is not None and self.transfer.error is None
+        self._state.stop(ends_download=ends_download)
         self.variants.stop()
         if self.variants.table is not None:
             self._host.changed()
-        if self._ending.is_set() or self.service.file_watch.awaits_adapters:
+        if self._state.is_ending or self.service.file_watch.awaits_adapters:
             self._host.refuse_held(self.name, "noctaya run is stopping, and starts no more models")
-        transfer, self.transfer = self.transfer, None
-        if transfer is not None and transfer.error is None:
-            self._interrupted = True
-            if not self.has_weights:
-                failed = PrewarmStatus(state=PrewarmState.FAILED, reason="Interrupted", message=INTERRUPTED)
-                self.service.set_prewarm(failed)
+        self.transfer = None
+        if self._state.weights is Weights.INTERRUPTED:
+            failed = PrewarmStatus(state=PrewarmState.FAILED, reason="Interrupted", message=INTERRUPTED)
+            self.service.set_prewarm(failed)
 
     async def run(self) -> None:
         """Run one service after the other, until the last is removed and gone."""
         while True:
-            await self._host.take_up()
-            self.service.open()
-            self._opened = True
-            if self.has_weights:
-                self._report_location(self.service.plan.weights)
-            self._host.changed()
+            await self._open_service()
             async with asyncio.TaskGroup() as group:
                 running = group.create_task(self.service.run(), name=self.name)
-                await self._ending.wait()
+                await self._state.until_ending()
                 running.cancel()
-            if self.wanted is None and not self._stopped and self.service.status().ready:
-                await self._host.take_up()  # the gateway then lets this engine answer the waiting requests
-            if self.wanted is not None and not self._stopped:
-                self.service.forget_failures()  # now, since the former engine may take long to end
-            await self.service.close()
-            if self.wanted is None:
-                await self.variants.close()
-            if self.wanted is None:  # an edit may have brought it back meanwhile
-                self.service.forget_requests()
-            if self.wanted is None or self._stopped:
+            await self._close_service()
+            if self._state.goal is not Goal.SERVE:
                 return
+            self._state.renew()
             self._start_service(self._chosen)
             self._host.changed()
+
+    async def _open_service(self) -> None:
+        await self._host.take_up()
+        self.service.open()
+        self._state.open()
+        if self._state.weights is Weights.PRESENT:
+            self._download_log.report_location(self.service.plan.weights)
+        self._host.changed()
+
+    async def _close_service(self) -> None:
+        """Each step asks again, since an edit may remove the name or bring it back during any wait."""
+        if self._state.goal is Goal.REMOVE and self.service.status().ready:
+            await self._host.take_up()  # the gateway then lets this engine answer the waiting requests
+        if self._state.goal is Goal.SERVE:
+            self.service.forget_failures()  # now, since the former engine may take long to end
+        await self.service.close()
+        if self.wanted is None:
+            await self.variants.close()
+        if self.wanted is None:
+            self.service.forget_requests()
 
     def _start_service(self, plan: ServicePlan) -> None:
         self.service = self._host.make_service(plan, self._url)
         self.service.observer = self._review
         self._files = plan.files
-        self.has_weights = True
-        self._opened = False
-        self._ending = asyncio.Event()
         self.follow()
         self.service.prepare()
 
@@ -283,7 +297,7 @@ class Slot:
         before = self.service.plan
         self._files = as_known(plan.files, self._files)
         self.service.update(plan)
-        if not self._opened:
+        if not self._state.has_opened:
             return  # it tells its notes when it opens
         for kind, text in (note_event(note) for note in plan.notes if note not in before.notes):
             self._emit(kind, text=text)
@@ -292,43 +306,15 @@ class Slot:
 
     def _follow_transfer(self, transfer: Transfer | None) -> None:
         """Publish what is new about the download."""
-        before, self.transfer = self.transfer, transfer
-        now = time.monotonic()
-        if transfer is None:
-            if before is not None and self.wanted is not None and self.wanted.weights == before.download:
-                if self._announced:
-                    self._emit(EventKind.DOWNLOAD_FINISHED, model=before.download.uri)
-                self._report_location(before.download)
-                if before.notes:
-                    self._emit(EventKind.NOTE, text=before.notes)
-            return
-        model, progress = transfer.download.uri, transfer.progress
-        if transfer is not before:
-            self._reported_at, self._failure_reported, self._announced = now, False, False
-        if transfer.downloading and not self._announced:
-            self._announced = True
-            self._emit(EventKind.DOWNLOAD_STARTED, model=model)
-        if transfer.error is not None:
-            if not self._failure_reported:
-                self._failure_reported = True
-                text = f"{transfer.error.message}\n{self._after_failure(transfer)}"
-                self._emit(EventKind.DOWNLOAD_FAILED, model=model, reason=transfer.error.reason, text=text)
-        elif self._announced and now - self._reported_at >= PROGRESS_INTERVAL:
-            self._reported_at = now
-            text = describe_progress(progress)
-            self._emit(EventKind.DOWNLOAD_PROGRESS, done=progress.done, total=progress.total, text=text)
-
-    def _report_location(self, weights: Download | None) -> None:
-        if weights is not None and (location := describe_location(weights)) != self._location:
-            self._location = location
-            self._emit(EventKind.NOTE, text=location)
-
-    def _after_failure(self, transfer: Transfer) -> str:
-        running = self.service.plan
-        goes_on = self.has_weights and running.weights != transfer.download
-        retry = "To try again, save a manifest of this run or start the run again."
-        retry = "It will be tried again." if self._host.retries else retry
-        return f"{running.model} goes on serving. {retry}" if goes_on else retry
+        before = self.transfer
+        self.transfer = transfer
+        if transfer is not None:
+            if transfer is not before:
+                self._download_log.begin()
+            serving = self.service.plan if self._state.weights is Weights.PRESENT else None
+            self._download_log.report_state(transfer, serving=serving)
+        elif before is not None and self.wanted is not None and self.wanted.weights == before.download:
+            self._download_log.report_end(before)
 
     def _emit(self, kind: EventKind, **details: object) -> None:
         self._host.events.emit(kind, details, service=self.name)
