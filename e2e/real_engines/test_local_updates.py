@@ -74,6 +74,14 @@ def test_a_bad_edit_is_rolled_back_and_each_export_is_served(noctaya: Path, tmp_
         assert "did you mean --temp?" in command("validate", str(file))
         file.write_text(FILE % "")
 
+        body = {"model": "chat", "prompt": "Once", "max_tokens": 100, "ignore_eos": True, "stream": True}
+        with http.stream("POST", "/completions", json=body) as answer:
+            lines = answer.iter_lines()
+            next(line for line in lines if line.startswith("data:"))
+            model.touch()
+            assert '"finish_reason":"length"' in "".join(lines)
+        assert "Paris" in ask(http, "chat")
+
         with traffic(http):
             (tmp_path / "next").write_bytes(export(1))
             (tmp_path / "next").replace(model)

@@ -43,6 +43,8 @@ class Build(StrEnum):
     DIES_AT_A_REQUEST = "dies-at-a-request"
     NEVER_ANSWERS = "never-answers"
     REFUSES_THE_PROBE = "refuses-the-probe"
+    FAILS_THE_PROBE = "fails-the-probe"
+    DROPS_THE_PROBE = "drops-the-probe"
 
 
 def gguf_header(label: str, size: int) -> bytes:
@@ -185,7 +187,13 @@ class LlamaServer(Engine):
                 connection.reply(500, {"error": {"message": "Compute error"}})
             case Build.REFUSES_THE_PROBE if "max_tokens" in request:
                 connection.reply(400, {"error": {"message": "Unsupported parameter: max_tokens"}})
-            case Build.GOOD | Build.REFUSES_THE_PROBE if not self.hangs:
+            case Build.FAILS_THE_PROBE if "max_tokens" in request:
+                connection.reply(500, {"error": {"message": "KeyError: max_tokens"}})
+            case Build.DROPS_THE_PROBE if "max_tokens" in request:
+                connection.transport.close()
+            case Build.NEVER_ANSWERS:
+                pass
+            case _ if not self.hangs:
                 message = {"role": "assistant", "content": self._label if is_intact else NONSENSE}
                 applied = [
                     self._adapter_labels[each["id"]] for each in request.get("lora", ()) if each["scale"]

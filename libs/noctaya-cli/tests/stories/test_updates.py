@@ -99,11 +99,40 @@ async def test_another_try_waits_until_the_model_sleeps(entry: Entry, state: str
         assert (await view(stage)).update.state == state
 
 
+@pytest.mark.parametrize("build", [Build.FAILS_THE_PROBE, Build.DROPS_THE_PROBE])
+@pytest.mark.parametrize("entry", [{"command": True}, {"minReplicas": 1}])
 @simulated
-async def test_a_probe_that_the_previous_settings_fail_too_condemns_nothing() -> None:
-    async with served(sleepAfter="1m", **program(Build.ANSWERS_500)) as stage:
-        await answers_after(stage, {"args": "--temp 0.5"})
-        assert "failed in the same way" in (await view(stage)).update.message
+async def test_a_probe_that_the_previous_settings_fail_too_delays_no_edit(build: Build, entry: Entry) -> None:
+    async with served(**entry, **program(build)) as stage:
+        for temperature in ("0.5", "0.6"):
+            await stage.edit("small", {"args": f"--temp {temperature}"})
+            await asyncio.sleep(2)
+            assert (await stage.answer("small")).engine.flags.get("--temp") == temperature
+            assert (await view(stage)).update.word == "verified"
+
+
+@simulated
+async def test_replicas_that_all_fail_the_probe_get_the_edit_unconfirmed() -> None:
+    async with served(minReplicas=2, maxReplicas=2, **program(Build.FAILS_THE_PROBE)) as stage:
+        await stage.edit("small", {"args": "--temp 0.5"})
+        await asyncio.sleep(60)
+        assert [each.flags.get("--temp") for each in stage.engines("small")] == ["0.5", "0.5"]
+        assert "status 500" in (await view(stage)).update.doubt
+
+
+@pytest.mark.parametrize("mistake", [TYPO, program(Build.DIES_AT_A_REQUEST)])
+@simulated
+async def test_an_edit_that_fails_otherwise_than_the_previous_settings_is_rolled_back(mistake: Entry) -> None:
+    async with served(**program(Build.FAILS_THE_PROBE)) as stage:
+        assert await answers_after(stage, mistake)
+        assert (await view(stage)).update.is_rolled_back
+
+
+@simulated
+async def test_after_unlike_failures_of_the_probe_the_next_try_goes_without_it() -> None:
+    async with served(sleepAfter="1m", **program(Build.FAILS_THE_PROBE)) as stage:
+        assert await answers_after(stage, program(Build.DROPS_THE_PROBE))
+        assert "is tried again" in (await view(stage)).update.message
         await asyncio.sleep(16 * 60)
         await stage.answer("small")
         assert (await view(stage)).update.state == "Verified"
@@ -149,3 +178,38 @@ async def test_a_sleeping_model_is_planned_for_its_new_file() -> None:
         await asyncio.sleep(10)
         assert (await stage.answer("small")).text == "grown"
         assert (await stage.computer.state()).services[0].planned_size.device > 5 * GIB
+
+
+@pytest.mark.parametrize("entry", [{}, {"command": True}, {"updatePolicy": "Replace"}])
+@simulated
+async def test_a_touch_cuts_no_answer(entry: Entry) -> None:
+    async with served(**entry) as stage:
+        await stage.send("small", 60)
+        await asyncio.sleep(1)
+        stage.computer.touch(stage.computer.home / "small.gguf")
+        await asyncio.sleep(5)
+        later = await stage.answer("small")
+        running = await stage.requests[0]
+        assert running.text == later.text == stage.label("small.gguf")
+        assert later.engine is not running.engine, "the samples may have missed a small write"
+
+
+@pytest.mark.parametrize("is_touched_before", [False, True])
+@simulated
+async def test_a_write_that_keeps_the_size_and_the_header_stops_the_engine(is_touched_before: bool) -> None:
+    async with served() as stage:
+        path = stage.computer.home / "small.gguf"
+        (engine,) = stage.engines("small")
+        await stage.send("small", 60)
+        await asyncio.sleep(1)
+        if is_touched_before:
+            stage.computer.touch(path)
+            await asyncio.sleep(10)
+        assert engine.running
+
+        with path.open("r+b") as file:
+            file.seek(-4, os.SEEK_END)
+            file.write(b"last")
+        stage.computer.touch(path)
+        await asyncio.sleep(1)
+        assert not engine.running

@@ -116,7 +116,7 @@ class LocalService:
             note=lambda text: self._emit(EventKind.NOTE, text=text),
         )
         self.file_watch: FileWatch = FileWatch(
-            lambda: self.plan.files,
+            lambda: self.plan,
             lambda: self.replicas.replicas,
             changed=self._apply_overrides,
             completed=lambda: self._emit(EventKind.FILES_REPLACED),

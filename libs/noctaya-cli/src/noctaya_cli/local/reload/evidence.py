@@ -35,6 +35,7 @@ class Try:
         self.plan = service.plan
         self._id = secrets.token_hex(8)
         self._earlier_failure = service.failures.last
+        self._already_serving = {each.name for each in self.replicas if each.was_ready}
         self._names: set[str] = set()
         self._running_since: dict[str, float] = {}
         self._ready_since: dict[str, float] = {}
@@ -43,6 +44,11 @@ class Try:
     def replicas(self) -> list[Replica]:
         """Its live replicas."""
         return [each for each in self.service.replicas.live if not each.is_outdated]
+
+    @property
+    def new_replicas(self) -> list[Replica]:
+        """Those of its replicas that have not been serving since before it."""
+        return [each for each in self.replicas if each.name not in self._already_serving]
 
     @property
     def finding(self) -> Finding:
@@ -57,6 +63,8 @@ class Try:
         endpoint = self.plan.endpoint
         # Clients wait until the run has seen the answer, so that no crash by their requests counts.
         barred = self.replicas if mode is Mode.PROVE else []
+        if mode is Mode.COMPARE:
+            barred = self.new_replicas  # the outcome decides which revision the waiting requests get
         return ProbeNotice(
             id=self._id,
             mode=mode,

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.keep import time_text
-from noctaya_api.messages.probe import Mode, Outcome, ProbeNotice
+from noctaya_api.messages.probe import BROKEN, Finding, Mode, Outcome, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
 from noctaya_core.update.failure import PROBE_FAILED, Failure, describe_finding, is_same_failure
 from noctaya_core.update.states import FAILED, WENT_BACK, Seen, Wanted, advance, follow_spec, next_look
@@ -50,10 +50,10 @@ class Update:
         self._downloads = False
         self._try: Try | None = None
         self._given_up: list[Replica] = []
-        self._compares = False
-        """Whether the last good revision is to get the probe that the update may have failed."""
-        self._is_excused = False
-        """Whether it has failed that too, so that being ready counts."""
+        self._to_compare: Finding | None = None
+        """The update's failed probe, for as long as the last good revision is to get the same request."""
+        self._excuse = ""
+        """Why the update counts once it is ready; empty unless both revisions have failed the probe."""
 
     @property
     def last_good(self) -> ServicePlan | None:
@@ -77,7 +77,8 @@ class Update:
             is_undone = good is not None and is_same_revision(wanted, good.plan)
             self._revision = good.record.revision if good and is_undone else next(self._numbers)
             self._obstacle = find_obstacle(good.plan, wanted) if good else ""
-            self._compares = False
+            self._to_compare = None
+            self._excuse = ""
         self._wanted, self._downloads = wanted, downloads
         self._follow_spec(service)
         return with_engine_of(good.plan, wanted) if good and self.is_rolled_back else wanted
@@ -94,7 +95,7 @@ class Update:
             mode = self._mode
         elif self.is_rolled_back and not runs_wanted:
             self._judge_former(tried)
-            mode = Mode.COMPARE if self._compares else None
+            mode = Mode.COMPARE if self._to_compare is not None else None
         self._follow_spec(service)
         self._given_up = [each for each in self._given_up if each.phase is not ReplicaPhase.GONE]
         notice = tried.notice(mode) if mode else ProbeNotice()
@@ -104,7 +105,7 @@ class Update:
     @property
     def _mode(self) -> Mode | None:
         """How the wanted revision is probed; None if it is not."""
-        if self._status is None or self._is_excused:
+        if self._status is None or self._excuse:
             return None
         if self._status.state is UpdateState.VERIFIED and self._unanswered:
             return Mode.WATCH
@@ -163,13 +164,15 @@ class Update:
         if seen.served:
             record = self._record(tried)
             self._good = _Good(self._wanted, record)
-            self._obstacle, self._is_excused = "", False
+            self._obstacle = ""
+            self._excuse = ""
             seen = replace(seen, record=record)
         self._advance(seen)
         if self.is_rolled_back and seen.failure is not None:
             self._given_up = tried.replicas
             was_ready = any(each.was_ready for each in self._given_up)
-            self._compares = was_ready or seen.failure.reason == PROBE_FAILED
+            was_probed = was_ready or seen.failure.reason == PROBE_FAILED
+            self._to_compare = tried.finding if was_probed else None
             for replica in self._given_up:
                 replica.stop(drain=0)
 
@@ -177,17 +180,28 @@ class Update:
         has_other_files = tried.plan.files.keys() - self._wanted.files.keys()
         if has_other_files and tried.service.file_watch.problem:
             self._obstacle = FILES_GONE
-        seen = tried.judge(time.monotonic(), needs_answer=self._compares, good=None)
-        if self._compares and (seen.served or seen.failure):
+        failed = self._to_compare
+        seen = tried.judge(time.monotonic(), needs_answer=failed is not None, good=None)
+        if failed is not None and (seen.served or seen.failure):
+            self._to_compare = None
             was_ready = any(each.was_ready for each in tried.replicas)
-            was_probed = was_ready or tried.finding.outcome is Outcome.FAILED
-            self._is_excused = was_probed and not seen.served
-            self._compares = False
-            self._advance(Seen(is_shared=self._is_excused))
+            if not seen.served and (was_ready or tried.finding.outcome is Outcome.FAILED):
+                self._excuse_update(failed, former=tried)
         elif seen.failure is not None and not any(each.was_ready for each in tried.replicas):
             self._advance(
                 Seen(is_shared=self._status is not None and is_same_failure(seen.failure, self._status))
             )
+
+    def _excuse_update(self, failed: Finding, *, former: Try) -> None:
+        """Spare the update's next try the probe, which the last good revision has failed too."""
+        self._excuse = describe_finding(failed) or "the engine did not answer a test request"
+        if (failed.status or BROKEN) != (former.finding.status or BROKEN):
+            self._advance(Seen(is_shared=True))  # it may have a fault of its own, so that try keeps its pause
+            return
+        self._say(EventKind.NOTE, "the previous settings fail the test request too, so the edit applies")
+        self._status = None  # it begins again, like a new edit
+        if not former.service.can_roll:
+            self._given_up += former.new_replicas
 
     def _record(self, tried: Try) -> GoodRevision:
         plan = self._wanted
@@ -197,7 +211,7 @@ class Update:
             runtime=plan.runtime,
             image=plan.container.command[0],
             served_at=time_text(datetime.now(UTC)),
-            unanswered=describe_finding(tried.finding) or None,
+            unanswered=self._excuse or describe_finding(tried.finding) or None,
             inputs="",
         )
 

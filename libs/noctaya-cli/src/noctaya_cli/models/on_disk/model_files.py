@@ -1,5 +1,6 @@
-"""The weights, configuration and tokenizer of a model on this machine, as `stat` sees them."""
+"""The weights, configuration and tokenizer of a model on this machine, and how they have changed."""
 
+import hashlib
 import os
 import re
 from collections.abc import Iterable, Mapping
@@ -29,6 +30,8 @@ _FURTHER_SETTINGS: Final = re.compile(
     r"|(special_tokens_map|added_tokens|modules)\.json|chat_template\.(jinja|json)"
 )
 _ADAPTER_DEPTH: Final = 3
+_SAMPLES: Final = 64
+_SAMPLE_BYTES: Final = 4096
 
 
 class FileStamp(NamedTuple):
@@ -62,7 +65,7 @@ def as_known(files: ModelFiles, known: ModelFiles) -> ModelFiles:
 
 
 def overwritten_weights(before: ModelFiles, now: ModelFiles) -> list[Path]:
-    """List the weights that were written in place. A rename leaves an engine the file that it has open."""
+    """List the weights that were written in place, or touched. A rename leaves an engine its open file."""
     found = []
     for path, stamps in before.items():
         for file, old in stamps.items():
@@ -93,7 +96,22 @@ def what_is_lacking(before: ModelFiles, now: ModelFiles) -> str:
 
 def is_mapped(file: Path) -> bool:
     """Tell whether an engine may go on reading these weights while it answers, as it does a GGUF file."""
-    return is_gguf(file.name) or not _parts([file])
+    return is_gguf(file.name) or not (_parts([file]) or _is_setting(file.name))
+
+
+def sample_digests(files: Iterable[Path]) -> dict[Path, bytes]:
+    """Hash the size and evenly spread samples of each file that can be read."""
+    digests = {}
+    for file in files:
+        with suppress(OSError), file.open("rb", buffering=0) as opened:
+            size = os.fstat(opened.fileno()).st_size
+            last_offset = max(0, size - _SAMPLE_BYTES)
+            digest = hashlib.sha256(str(size).encode())
+            for index in range(_SAMPLES):
+                offset = last_offset * index // (_SAMPLES - 1)
+                digest.update(os.pread(opened.fileno(), _SAMPLE_BYTES, offset))
+            digests[file] = digest.digest()
+    return digests
 
 
 def _stamps(path: Path) -> dict[Path, FileStamp]:
