@@ -182,3 +182,9 @@ async def test_a_container_is_killed_before_the_exit_is_reported(
     child.kill()
     assert await child.wait() == Exit(signal=signal.SIGKILL)
     assert said(docker.with_suffix(".order")) == f"{order} c0ffee\n"
+
+
+@pytest.mark.parametrize("value", ["\ud83d", "\0"], ids=["surrogate", "null"])
+async def test_text_that_no_program_can_take_is_a_failed_command(tmp_path: Path, value: str) -> None:
+    with pytest.raises(CommandFailed, match="can't be passed"):
+        await spawn_guarded(["true"], env={"NAME": value}, log=tmp_path / "log")

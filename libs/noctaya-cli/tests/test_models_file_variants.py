@@ -51,6 +51,7 @@ def test_parameters_have_their_types_and_paths_begin_at_the_file() -> None:
         ("sql: {defaults: {temperature: 0,7}}", "temperature must be a number"),
         ("sql: {overrides: {model: other}}", "only by the client"),
         ("sql: {defaults: {seed: 1}}\n      adapter: ./a", "check its indentation"),
+        (r'sql: {defaults: {stop: ["\ud83d"]}}', "half of a surrogate pair"),
         ("context: 8k", "check its indentation"),
         ("keys: keys.txt", "open to anyone"),
         ("qwen:fast: ./a", "letters, digits"),
@@ -62,11 +63,17 @@ def test_parameters_have_their_types_and_paths_begin_at_the_file() -> None:
         ("sql: ./a\n  b: {command: serve, variants: {c: ./c}}", "not with adapters"),
         ("sql: ./a\ndefaults: {variants: {c: ./c}}", "belongs under a model"),
         pytest.param(str({f"v{each}": "./a" for each in range(501)}), "at most 500", id="501"),
+        pytest.param("a: {overrides: {tools: " + "[" * 280 + "]" * 280 + "}}", "than 254 levels", id="deep"),
     ],
 )
 def test_a_mistake_is_named(rest: str, said: str) -> None:
     with pytest.raises(OptionError, match=said):
         read(HEAD + rest)
+
+
+def test_an_emoji_may_be_escaped_as_in_json() -> None:
+    (variant,) = read(HEAD + r'sql: {defaults: {stop: "\ud83d\ude00"}}')
+    assert variant.defaults == {"stop": "\N{GRINNING FACE}"}
 
 
 def test_an_edit_keeps_parameters_and_comments() -> None:

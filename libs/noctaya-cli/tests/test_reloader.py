@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock, patch
 
 import pytest
 import yaml
@@ -269,3 +270,19 @@ def test_an_engine_that_waits_to_be_replaced_has_the_new_keys_and_its_old_names(
     assert between.container == old.container
     assert between.endpoint.api_key_file == new.endpoint.api_key_file != old.endpoint.api_key_file
     assert between.endpoint.optional == {"NOCTAYA_SERVICE_NAME": "old"}
+
+
+@pytest.mark.parametrize("step", ["_variant_fields", "KeyHistory.refusal"])
+async def test_an_unforeseen_error_in_reading_an_edit_only_refuses_it(edited: Edited, step: str) -> None:
+    edited.start()
+    edited.write("three")
+    failing = Mock(side_effect=RuntimeError("unforeseen"))
+    module = Reloader.__module__
+    with patch(f"{module}.{step}", failing), patch(f"{module}.read_manifest_grants", failing):
+        await edited.wait()
+    (refusal,) = edited.said(EventKind.EDIT_REFUSED)
+    assert "unforeseen" in refusal
+    assert not edited.applied
+
+    await edited.wait(RETRY_INTERVAL)
+    assert len(edited.plans) == 3

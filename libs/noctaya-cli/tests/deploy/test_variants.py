@@ -200,3 +200,12 @@ def test_completion_offers_variants_where_they_are_taken(
     monkeypatch.setattr(completion, "CLUSTER_TIMEOUT", WAIT_SECONDS)
     assert completions(f"noctaya chat --kubeconfig {kubeconfig} ") == ["qwen", "sql"]
     assert completions(f"noctaya stop --kubeconfig {kubeconfig} ") == ["qwen"]
+
+
+def test_parameters_are_deployed_up_to_the_limit_of_nesting(api: Store, apply: Deploy) -> None:
+    deepest = '{"a": ' * 254 + "1" + "}" * 254
+    file = BASE + "    variants: {deep: {defaults: {metadata: %s}}}"
+    assert "name: deep" in apply(file % deepest, "--dry-run").stdout
+    apply(file % deepest)
+    assert specs(api)["qwen"]["variants"][0]["defaults"] == {"metadata": json.loads(deepest)}
+    assert "nested deeper than 254 levels" in apply(file % f"{{a: {deepest}}}", code=1).output

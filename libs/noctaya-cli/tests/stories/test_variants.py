@@ -1,6 +1,7 @@
 """Variants in a whole simulated run, with the real agent's checks."""
 
 import asyncio
+import json
 import os
 import re
 import shutil
@@ -16,6 +17,7 @@ from noctaya_cli.weights.weights_cache import cache_directory
 from noctaya_kit.simulation.processes import simulated
 
 from .agent import Agent
+from .computer import switched_on
 from .edits import Entry
 from .programs import GIB, LlamaServer, gguf_header
 from .rules import variant_statuses
@@ -224,3 +226,17 @@ async def test_a_half_saved_file_gives_no_adapters_name_to_the_base() -> None:
         stage.computer.touch(file)
         await asyncio.sleep(0.9 * LONG_SETTLE_TIME)
         assert (await stage.answer(SQL)).adapter == stage.trained[SQL]
+
+
+@simulated
+async def test_an_edit_beyond_the_limit_of_nesting_is_refused_and_the_run_goes_on() -> None:
+    deepest = json.loads('{"a":' * 254 + "1" + "}" * 254)
+    variants = {"deep": {"defaults": {"seed": 1, "metadata": deepest}}}
+    too_deep = {"deep": {"defaults": {"seed": 2, "metadata": {"a": deepest}}}}
+    async with switched_on(exact=False) as computer:
+        stage = Stage(computer, {"small": {"variants": variants}})
+        await stage.begin()
+        await stage.edit("small", {"variants": too_deep})
+        await asyncio.sleep(5)
+        assert "metadata is nested deeper than 254 levels" in (await computer.state()).edit_refusal
+        assert (await stage.answer("deep")).seed == 1

@@ -383,7 +383,8 @@ async def test_g25_an_own_gateway_follows_its_file_and_fails_closed(start: Start
         return b'"sql"' in (await rig.gateway.ask(b"GET", b"/v1/models", body=None)).data
 
     assert (await status("sql"), await status("base")) == (503, 200)
-    file.write_text(json.dumps(table("llamacpp", adapter("sql", "sql-1"))))
+    deepest = {"name": "deep", "defaults": {"metadata": json.loads('{"a":' * 254 + "1" + "}" * 254)}}
+    file.write_text(json.dumps(table("llamacpp", adapter("sql", "sql-1"), deepest)))
     await eventually(is_listed)
     file.write_text(json.dumps(table("llamacpp", {"name": "sql", "adaptor": {}})))
     await eventually(lambda: any("invalid file of variants" in line for line in rig.gateway.lines))

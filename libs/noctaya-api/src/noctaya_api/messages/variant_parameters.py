@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import re
 from collections.abc import Callable, Iterable, Mapping
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
@@ -105,6 +106,9 @@ _OTHER_NAMES: Final = {
 }
 """What other APIs call a parameter, where the spelling doesn't lead to it."""
 _OF_THE_CLIENT: Final = ("model", "messages", "stream", "stream_options")
+_MAX_DEPTH: Final = 254
+"""The most lists and mappings around a value in a parameter. Pydantic can't write more."""
+_SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 
 
 def parameter_problems(parameters: Mapping[str, object]) -> list[str]:
@@ -115,9 +119,29 @@ def parameter_problems(parameters: Mapping[str, object]) -> list[str]:
             problems.append(f"{name} can be set only by the client")
         elif name not in _KINDS:
             problems.append(f"{name} is no parameter; {_advice(str(name))}")
+        elif problem := _json_problem(value):
+            problems.append(f"{name} {problem}")
         elif not _KINDS[name].fits(value):
             problems.append(f"{name} must be {_KINDS[name].words}")
     return problems
+
+
+def _json_problem(value: object) -> str:
+    """Say why a value can't be written as JSON; empty if it can."""
+    level = [value]
+    for _ in range(_MAX_DEPTH + 1):
+        if any(isinstance(each, str) and _SURROGATE.search(each) for each in level):
+            return "has half of a surrogate pair; write the character itself in place of its escape"
+        level = [inner for each in level for inner in _parts_of(each)]
+        if not level:
+            return ""
+    return f"is nested deeper than {_MAX_DEPTH} levels"
+
+
+def _parts_of(value: object) -> Iterable[object]:
+    if isinstance(value, Mapping):
+        return (*value.keys(), *value.values())
+    return value if isinstance(value, list | tuple) else ()
 
 
 def _advice(name: str) -> str:

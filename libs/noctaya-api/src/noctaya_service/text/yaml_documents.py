@@ -103,6 +103,12 @@ class _Loader(_JsonValues, yaml.SafeLoader):
             self.forward()
             super().scan_to_next_token()
 
+    def scan_flow_scalar(self, style: str) -> yaml.ScalarToken:
+        """Join the two escapes with which text that was pasted from JSON writes an emoji."""
+        token: yaml.ScalarToken = super().scan_flow_scalar(style)
+        token.value = token.value.encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")
+        return token
+
 
 _LOADERS: Final[list[type[Any]]] = [_Loader]
 """The last one is for what the others don't read."""

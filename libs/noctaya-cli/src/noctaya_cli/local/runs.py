@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -9,7 +10,7 @@ from typing import Any, Final
 
 from noctaya_api.conditions import Phase
 from noctaya_api.v1alpha1.vendor import Vendor
-from pydantic import BaseModel, ConfigDict, ValidationError
+from pydantic import BaseModel, ConfigDict
 
 from noctaya_cli.fit.size import Capacity, Size
 from noctaya_cli.local.machine import is_running
@@ -225,8 +226,9 @@ class Run:
 def read_run(directory: Path) -> Run | None:
     """The run of a directory; None if it has just begun, or is of another version."""
     try:
-        state = RunState.model_validate_json((directory / FILE).read_bytes())
-    except (OSError, ValidationError):
+        # Pydantic's parser stops at 200 levels, and a variant's parameters may have more.
+        state = RunState.model_validate(json.loads((directory / FILE).read_bytes()))
+    except (OSError, ValueError, RecursionError):
         return None
     return Run(directory=directory, state=state, live=is_running(directory) and state.born == born(state.pid))
 

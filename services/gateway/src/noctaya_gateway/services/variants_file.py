@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 from dataclasses import replace
 from pathlib import Path
@@ -43,8 +44,9 @@ class VariantsFile:
             return
         self._content = content
         try:
-            table = VariantTable.model_validate_json(content)
-        except ValueError as error:
+            # Pydantic's parser stops at 200 levels, and parameters may have more.
+            table = VariantTable.model_validate(json.loads(content))
+        except (ValueError, RecursionError) as error:
             log.warning("an invalid file of variants is ignored", extra={"error": str(error)})
             return
         self._use(table_in_force(table))

@@ -161,6 +161,7 @@ def _variant_fields(plans: Sequence[ServicePlan]) -> set[tuple[str, str]]:
 class _Edit(NamedTuple):
     options: RunOptions
     plans: Sequence[ServicePlan]
+    takes_away: bool = False
 
 
 class Services(Protocol):
@@ -285,12 +286,12 @@ class Reloader:
         outcome = await in_daemon_thread(self._plan_edit)
         if await self._has_changed():  # the plans may mix two versions
             return
-        if not settled and (isinstance(outcome, str) or self._takes_away(outcome)):
+        if not settled and (isinstance(outcome, str) or outcome.takes_away):
             self._due = self._seen_at + LONG_SETTLE_TIME
         elif isinstance(outcome, str):
             await self._refuse(outcome)
         else:
-            await self._apply(*outcome)
+            await self._apply(outcome.options, outcome.plans)
 
     async def _has_changed(self) -> bool:
         snapshot = await asyncio.to_thread(take_snapshot, self._watched)
@@ -329,24 +330,32 @@ class Reloader:
             options = replace(self.options, files=manifests)
             options = options.lineup.after_edit(options) if options.lineup else options
             plans = self._plan(options)
+            edit = _Edit(options, plans, takes_away=self._takes_away(options, plans))
+            return self._keys.refusal(plans, options) or edit
         except (OptionError, ManifestError, OSError) as error:
             skipped = (*self._seen.paths, models_file)  # the error names a missing models file
             gone = [f"{path}: is gone" for path in self._applied.paths if path not in skipped]
             return "\n".join((*gone, str(error)))
         except Exception as error:  # noqa: BLE001 - no edit may end the models that run
             return f"the edit can't be planned: {error!r}"
-        return self._keys.refusal(plans, options) or _Edit(options, plans)
 
-    def _takes_away(self, edit: _Edit) -> bool:
-        changes = compare(self._services.plans, edit.plans)
-        loses_keys_line = edit.options.keeps_file_keys and not self.options.keeps_file_keys
+    def _takes_away(self, options: RunOptions, plans: Sequence[ServicePlan]) -> bool:
+        changes = compare(self._services.plans, plans)
+        loses_keys_line = options.keeps_file_keys and not self.options.keeps_file_keys
         lost_files = self._applied.files.keys() - self._seen.files.keys()
-        lost_variants = _variant_fields(self._services.plans) - _variant_fields(edit.plans)
+        lost_variants = _variant_fields(self._services.plans) - _variant_fields(plans)
         return any((changes.removed, changes.unlocked, loses_keys_line, lost_files, lost_variants))
 
     def _read_grants(self) -> tuple[Grants, Grants]:
-        path = self.options.models_file
-        return read_file_grants(path) if path else Grants(), read_manifest_grants(self._seen, self.options)
+        """Read each kind of file by itself. No error in them may end the models that run."""
+        file = Grants()
+        manifests = Grants()
+        if self.options.models_file:
+            with suppress(Exception):
+                file = read_file_grants(self.options.models_file)
+        with suppress(Exception):
+            manifests = read_manifest_grants(self._seen, self.options)
+        return file, manifests
 
     async def _withdraw(self) -> list[str]:
         """Apply what a refused edit takes away. Return warnings if the files cannot be read."""

@@ -133,6 +133,9 @@ async def spawn_guarded(command: Sequence[str], *, env: Mapping[str, str], log: 
                 env=dict(env),
                 start_new_session=True,
             )
+    except ValueError as error:
+        ours.close()
+        raise CommandFailed(f"an argument or a variable can't be passed to a program: {error}") from error
     except BaseException:
         ours.close()
         raise
