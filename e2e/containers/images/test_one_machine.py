@@ -107,9 +107,9 @@ def image(bare_engine: Engine, services: Services, tmp_path_factory: pytest.Temp
     (folder / "Dockerfile").write_text(LIKE_LLAMA_CPP.format(debian=debian))
     bare_engine.build(folder, "--pull=never", f"--tag={BASE}")
     context, (argument,) = Path(build["context"]), build["args"]
-    options = [f"--file={context / build['dockerfile']}", f"--build-arg={argument}={BASE}", *index.options]
+    options = [f"--file={context / build['dockerfile']}", f"--build-arg={argument}={BASE}"]
     # Without --layers=false, podman takes long to save a layer after each step.
-    bare_engine.build(context, "--pull=never", "--layers=false", f"--tag={IMAGE}", *options, env=index.env)
+    bare_engine.build_with_index(index, context, "--pull=never", "--layers=false", f"--tag={IMAGE}", *options)
     return IMAGE
 
 

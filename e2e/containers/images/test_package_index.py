@@ -136,7 +136,7 @@ def test_credentials_get_a_build_its_packages_and_are_in_no_layer_and_no_history
     context.mkdir()
     (context / "Dockerfile").write_text(DOCKERFILE)
     options = [f"--tag={REFERENCE}", "--no-cache", *base_options(bare_engine, report=print)]
-    bare_engine.build(context, *options, *settings.options, env=settings.env)
+    bare_engine.build_with_index(settings, context, *options)
     saved = tmp_path / "image.tar"
     bare_engine("save", f"--output={saved}", REFERENCE)
     bare_engine("rmi", REFERENCE)

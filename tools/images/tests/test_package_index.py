@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -89,3 +90,18 @@ def test_options_that_no_build_needs_stay_here(tmp_path: Path) -> None:
     assert pip(
         settings(tmp_path, "[global]\nuser = true\nlog = /var/log/pip\nrequire-virtualenv = true\n")
     ) == ["[global]"]
+
+
+@pytest.mark.parametrize("exists", [True, False])
+def test_the_file_of_pip_s_settings_is_private_and_goes_when_the_build_is_interrupted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, exists: bool
+) -> None:
+    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path if exists else tmp_path / "absent"))
+    index = settings(tmp_path, PIP_INDEX_URL="https://mine/simple")
+    with suppress(KeyboardInterrupt), index.options(pip_in_file=True) as (option,):
+        file = Path(option.partition("src=")[2])
+        assert file.read_text() == index.pip
+        assert file.stat().st_mode & 0o777 == 0o600
+        assert (file.parent == tmp_path) == exists
+        raise KeyboardInterrupt
+    assert not file.exists()

@@ -2,8 +2,6 @@
 
 import json
 import os
-import shutil
-import tempfile
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,9 +14,9 @@ from noctaya_cluster.containerd import can_pin
 from noctaya_cluster.distributions import this_machine
 from noctaya_cluster.host.image import write_image
 from noctaya_engine import Built, images
-from noctaya_kit import Child, Object, Unavailable, until
-from noctaya_parts import ensure
+from noctaya_kit import Object, until
 from noctaya_parts.commands import run
+from noctaya_parts.containerd import running_containerd
 from noctaya_parts.debian import is_debian
 from noctaya_release.images import main
 
@@ -168,36 +166,10 @@ def test_two_branches_of_containerd_have_learned_to_pin() -> None:
     assert [can_pin(f"containerd://{each}") for each in versions] == [False, True, False, True, True]
 
 
-CONFIGURATION = """\
-version = 2
-root = "{folder}/root"
-state = "{folder}/state"
-grpc.address = "{folder}/socket"
-[plugins."io.containerd.internal.v1.opt"]
-path = "{folder}/opt"
-[plugins."io.containerd.grpc.v1.cri".containerd]
-snapshotter = "native"
-[plugins."io.containerd.grpc.v1.cri".cni]
-conf_dir = "{folder}/cni"
-"""
-
-
 @pytest.fixture
 def containerd(part: str) -> Iterator[Path]:
-    """The folder of a real containerd, with its `socket` and its `ctr`."""
-    if os.geteuid() != 0 or not shutil.which("apt-get"):
-        raise Unavailable("containerd needs root and apt-get")
-    program = ensure(part)[part]
-    with tempfile.TemporaryDirectory() as name:  # a socket's path must be short
-        folder = Path(name)
-        (folder / "ctr").symlink_to(program.with_name("ctr"))
-        (folder / "config.toml").write_text(CONFIGURATION.format(folder=folder))
-        child = Child("containerd", [str(program), f"--config={folder}/config.toml"], log=folder / "log")
-        try:
-            until(lambda: "Start streaming server" in child.output(), seen=child.output)
-            yield folder
-        finally:
-            child.kill()
+    with running_containerd(part) as folder:
+        yield folder
 
 
 def seen_by_the_kubelet(containerd: Path) -> list[tuple[str, bool]]:

@@ -10,7 +10,7 @@ from noctaya_parts.commands import run
 
 ALSO_IN_UBUNTU = {
     *("buildah", "catatonit", "containerd", "debian-archive-keyring", "docker-registry", "iproute2", "ipset"),
-    *("iptables", "libfaketime", "mmdebstrap", "podman", "prometheus", "runc", "slirp4netns"),
+    *("iptables", "libfaketime", "mmdebstrap", "podman", "prometheus", "runc", "slirp4netns", "uidmap"),
 }
 """Look a package up before you add it. Ubuntu 24.04 has renamed many libraries, such as libasound2."""
 INSTALLERS = {"ensure_packages", "debian_package"}

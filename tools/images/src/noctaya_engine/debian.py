@@ -22,17 +22,24 @@ def ensure_python_image(engine: Engine, *, fresh: bool, report: Report) -> str:
 
 def ensure_debian_image(engine: Engine, name: str, packages: str, *, fresh: bool, report: Report) -> str:
     """Put an image with these packages into Docker or podman, and return its name. Making it needs root."""
-    key = hashlib.sha256(" ".join(root_options(packages)).encode()).hexdigest()[:12]
-    reference = f"localhost/noctaya-{name}:{SUITE}-{key}"
-    if engine.identity(reference) and not fresh:
-        return reference
-    # The archive is kept, because the Docker engines of the tests start empty.
-    archive = cache_folder() / "bases" / f"{name}-{key}.tar"
+    reference = f"localhost/noctaya-{name}:{SUITE}-{_key(packages)}"
+    if fresh or not engine.identity(reference):
+        archive = ensure_archive(name, packages, fresh=fresh, report=report)
+        engine("import", f"--change=ENV PATH={PATH}", archive, reference)
+    return reference
+
+
+def ensure_archive(name: str, packages: str, *, fresh: bool, report: Report) -> Path:
+    """Return a Debian root with these packages. It is cached, because the tests' engines start empty."""
+    archive = cache_folder() / "bases" / f"{name}-{_key(packages)}.tar"
     with locked(archive.with_suffix(".lock"), waiting=lambda: report("base image: waiting for its build")):
         if fresh or not archive.exists():
             _bootstrap(archive, packages, report)
-        engine("import", f"--change=ENV PATH={PATH}", archive, reference)
-    return reference
+    return archive
+
+
+def _key(packages: str) -> str:
+    return hashlib.sha256(" ".join(root_options(packages)).encode()).hexdigest()[:12]
 
 
 def _bootstrap(archive: Path, packages: str, report: Report) -> None:

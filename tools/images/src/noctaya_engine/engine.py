@@ -9,12 +9,15 @@ import resource
 import shutil
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 from noctaya_kit import Child, until
 from noctaya_parts.cache import locked, user_cache
 from noctaya_parts.commands import Report, ToolError, ToolMissing, probe, run
 from noctaya_parts.debian import ensure_packages
+
+from .package_index import PackageIndex
 
 VARIABLE = "NOCTAYA_ENGINE"
 PROGRAMS = ("docker", "podman", "buildah")
@@ -40,10 +43,26 @@ class Engine:
         return output.removeprefix("sha256:")
 
     def build(self, context: Path, *arguments: str | Path, env: Mapping[str, str] | None = None) -> None:
-        options = ["--isolation=chroot", "--format=docker", *limits()]
+        build = partial(self, "build", "--network=host")
         if self.program == "docker":
-            options, env = ["--progress=plain"], {"DOCKER_BUILDKIT": "1", **(env or {})}
-        self("build", "--network=host", *options, *arguments, context, env=env)
+            build("--progress=plain", *arguments, context, env={"DOCKER_BUILDKIT": "1", **(env or {})})
+            return
+        options = ["--format=docker", *limits(), *arguments, context]
+        try:
+            build("--isolation=chroot", *options, env=env)  # it needs no cgroups and no session of systemd
+        except ToolError as error:
+            if "error running subprocess: remounting" not in str(error):
+                raise
+            # Without root, only a container runtime can mount a secret from a home with nodev or nosuid.
+            build(*options, env=env)
+
+    def build_with_index(self, index: PackageIndex, context: Path, *arguments: str | Path) -> None:
+        """Build an image whose steps install packages from this index."""
+        # A variable leaves no file behind when a build is killed. But podman and buildah mount its value
+        # from /dev/shm, and drop that mount's flags nosuid and nodev, which only root may do.
+        is_rootless = self.program != "docker" and os.geteuid() != 0
+        with index.options(pip_in_file=is_rootless) as options:
+            self.build(context, *arguments, *options, env=index.env)
 
     def save(self, reference: str, archive: Path) -> None:
         if self.program == "buildah":
@@ -73,10 +92,7 @@ def opened(folder: Path | None = None, *, program: str = "", report: Report) -> 
 
 
 def _choose(program: str | None, report: Report) -> str:
-    if not program:
-        if probe("docker", "version"):
-            return "docker"
-        program = "buildah" if shutil.which("buildah") and not shutil.which("podman") else "podman"
+    program = program or _best_program()
     program = ALIASES.get(program, program)
     if program not in PROGRAMS:
         raise ToolMissing(f"{VARIABLE} must be one of {', '.join(PROGRAMS)}, not {program!r}")
@@ -88,6 +104,19 @@ def _choose(program: str | None, report: Report) -> str:
     except ToolError as error:
         raise ToolMissing(f"images need a docker that answers, podman or buildah: {error}") from error
     return program
+
+
+def _best_program() -> str:
+    """Choose among this machine's programs. If it has none, podman is the one to install."""
+    docker_answers = bool(probe("docker", "version"))
+    # The `docker` of the package podman-docker knows this command too, but prints buildah's version.
+    if docker_answers and "buildx" in probe("docker", "buildx", "version"):
+        return "docker"
+    for program in ("podman", "buildah"):
+        if shutil.which(program):
+            return program
+    # Before version 23, Docker has BuildKit without buildx. A later one says what to install.
+    return "docker" if docker_answers else "podman"
 
 
 @contextmanager

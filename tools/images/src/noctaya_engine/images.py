@@ -106,10 +106,9 @@ def _build(engine: Engine, image: Image, *, options: list[str], report: Report, 
     plan = partial(planned, image, report=report, architecture=architecture)
     built = plan()
     report(f"{image.name}: building {image.reference} for {architecture}")
-    index = machine_settings()
     unfinished.unlink(missing_ok=True)
     try:
-        engine.build(ROOT, *_arguments(image, options), *index.options, env=index.env)
+        engine.build_with_index(machine_settings(), ROOT, *_arguments(image, options))
         engine.save(image.full_reference, unfinished)
         bill = bill_in(unfinished)
     except ToolError as error:

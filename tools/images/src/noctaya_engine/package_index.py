@@ -6,9 +6,11 @@ Docker keeps out of an image's history.
 
 import configparser
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 
 INDEX_SETTINGS = ("index-url", "extra-index-url", "find-links", "no-index")
 NETWORK_SETTINGS = ("trusted-host", "proxy", "timeout", "retries")
@@ -27,18 +29,29 @@ class PackageIndex:
     files: Mapping[str, Path]  # by the id of the secret
     proxies: Mapping[str, str]
 
-    @property
-    def options(self) -> list[str]:
-        return [
-            f"--secret=id=pip,type=env,src={PIP_VARIABLE}",
+    @contextmanager
+    def options(self, *, pip_in_file: bool) -> Iterator[list[str]]:
+        """Yield a build's options. pip's settings are in a file during the block, or else in `env`."""
+        others = [
             *(f"--secret=id={name},src={file}" for name, file in self.files.items()),
             *(f"--build-arg={name}={value}" for name, value in self.proxies.items()),
         ]
+        if not pip_in_file:
+            yield [f"--secret=id=pip,type=env,src={PIP_VARIABLE}", *others]
+            return
+        with NamedTemporaryFile(prefix="noctaya-pip-", dir=_runtime_folder(), buffering=0) as file:
+            file.write(self.pip.encode())
+            yield [f"--secret=id=pip,src={file.name}", *others]
 
     @property
     def env(self) -> dict[str, str]:
-        """A file would stay on disk when a build is killed."""
         return {PIP_VARIABLE: self.pip}
+
+
+def _runtime_folder() -> str | None:
+    """The user's folder in memory, if there is one. What a killed build leaves there goes at logout."""
+    folder = os.environ.get("XDG_RUNTIME_DIR", "")
+    return folder if os.access(folder, os.W_OK) else None
 
 
 def machine_settings(

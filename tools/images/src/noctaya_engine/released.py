@@ -61,13 +61,13 @@ def ensure(commit: str = COMMIT, *, names: Sequence[str] = NAMES, report: Report
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(file, copy)
         index = machine_settings()
-        options = [*base_options(engine, report=report), *index.options]
+        options = base_options(engine, report=report)
         for name, archive in archives.items():
             if not archive.exists():
                 reference = f"{IMAGES[name].reference.rpartition(':')[0]}:{VERSIONS[commit]}"
                 report(f"{name}: building {reference} from {commit}")
                 arguments = f"--build-arg=IMAGE={name}", f"--build-arg=VERSION={VERSIONS[commit]}"
-                engine.build(folder, f"--tag={reference}", *arguments, *options, env=index.env)
+                engine.build_with_index(index, folder, f"--tag={reference}", *arguments, *options)
                 (unfinished := archive.with_suffix(".partial")).unlink(missing_ok=True)
                 engine.save(reference, unfinished)
                 unfinished.replace(archive)

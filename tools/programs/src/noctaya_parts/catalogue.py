@@ -35,6 +35,8 @@ PROGRAMS = {
         Program("oras", conda_forge("oras=1"), "bin/oras", use_path=False),
         Program("registry", debian_package("docker-registry"), "usr/bin/docker-registry"),
         Program("buildah", debian_package("buildah"), "usr/bin/buildah"),
+        # The nearest to the 4.9 of Ubuntu 24.04.
+        Program("podman", conda_forge("podman=4.8"), "bin/podman", use_path=False),
         Program("dockerd", DOCKER_SOURCE, "usr/sbin/dockerd", use_path=False),
         Program("docker-compose", conda_forge("docker-compose"), "bin/docker-compose", use_path=False),
         Program("containerd", debian_package("containerd"), "usr/bin/containerd"),
