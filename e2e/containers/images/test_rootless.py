@@ -55,13 +55,23 @@ def podman() -> Path:
     return ensure("podman")["podman"]
 
 
-@pytest.mark.parametrize("home_flags", ["defaults", pytest.param("nosuid,nodev", marks=pytest.mark.release)])
-def test_a_build_gets_its_secrets_and_leaves_them_in_no_file(podman: Path, home_flags: str) -> None:
+@pytest.mark.parametrize(
+    ("home_flags", "isolation"),
+    [
+        ("defaults", "BUILDAH_ISOLATION=chroot"),  # so that no container runtime can come to the rescue
+        pytest.param("nosuid,nodev", "", marks=pytest.mark.release),
+    ],
+)
+def test_a_build_gets_its_secrets_and_leaves_them_in_no_file(
+    podman: Path, home_flags: str, isolation: str
+) -> None:
     password = f"password-{secrets.token_hex(16)}"
     with rootless_user(podman, home_flags=home_flags) as user:
         user.write("trial/Dockerfile", DOCKERFILE)
         user.write(".netrc", f"machine index.invalid login reader password {password}\n")
-        printed = user.run(f"PIP_INDEX_URL=https://reader:{password}@index.invalid {sys.executable}", BUILD)
+        index = f"https://reader:{password}@index.invalid"
+        variables = f"PIP_INDEX_URL={index} {isolation}"
+        printed = user.run(f"{variables} {sys.executable}", BUILD)
         assert printed.split()[-2:] == ["/etc/pip.conf", "/root/.netrc"]
 
         # The home has the layers, the saved image and the temporary files.
