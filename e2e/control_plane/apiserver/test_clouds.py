@@ -17,8 +17,9 @@ from noctaya_cli.nodes.autoscaling import lasting_selector
 from noctaya_helm.helm import Helm
 from noctaya_kit import ApiClient, Object, Refused, load_objects, until
 from noctaya_kit.kubernetes import plural_of
-from noctaya_operator.decide.download_site import choose_site, needs_site
+from noctaya_operator.decide.download_site import choose_site
 from noctaya_operator.defaults import Defaults
+from noctaya_operator.facts.engine_nodes import needs_site
 from noctaya_operator.plan.prewarm import NO_PRECEDENT
 from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.render import render_all

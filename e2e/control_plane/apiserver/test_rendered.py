@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 from noctaya_kit import ApiClient, Object, path_of
-from noctaya_operator.decide.drift import drifted
+from noctaya_operator.cluster.drift import drifted
 
 pytestmark = pytest.mark.slow
 

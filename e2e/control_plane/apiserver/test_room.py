@@ -10,12 +10,12 @@ from noctaya_apiserver import ControlPlane
 from noctaya_apiserver.noctaya import OPERATOR
 from noctaya_apiserver.world import World
 from noctaya_kit import Object, Refused, until
-from noctaya_operator.decide.turns.room import ClusterRoom, pod_of_template
-from noctaya_operator.decide.turns.room_requests import accelerators_of
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.nodes import RoomReader
 from noctaya_operator.observe.pruning import keep_pod
+from noctaya_operator.room.accounts import ClusterRoom, pod_of_template
+from noctaya_operator.room.requests import accelerators_of
 from noctaya_operator.watches import WATCHES
 
 pytestmark = pytest.mark.slow

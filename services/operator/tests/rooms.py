@@ -10,13 +10,13 @@ from fake_apiserver import FakeApiServer
 from noctaya_api import names
 from noctaya_core.turns import Place
 from noctaya_operator import kinds
-from noctaya_operator.decide.turns.room import ClusterRoom, pod_of_template
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.pods import finished
 from noctaya_operator.kube.resources import PODS, Resource
 from noctaya_operator.observe import pruning
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.nodes import FRESH, RoomReader
+from noctaya_operator.room.accounts import ClusterRoom, pod_of_template
 from noctaya_operator.watches import WATCHES
 
 GPU = "nvidia.com/gpu"

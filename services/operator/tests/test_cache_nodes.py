@@ -12,11 +12,11 @@ import pytest
 import rooms
 from cluster import NAMESPACE, SECONDS, Cluster, pod, running
 from noctaya_api import names
-from noctaya_operator.decide.turns.room_pods import placement_of
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object, deleting, uid_of
 from noctaya_operator.kube.pods import devices_of
 from noctaya_operator.kube.resources import JOBS, NODES, PERSISTENT_VOLUMES, PODS, PVCS, Resource
+from noctaya_operator.room.pods import placement_of
 from samples import pod_of
 
 pytestmark = pytest.mark.looptime

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from cluster import pod, running, waiting
 from noctaya_api.conditions import ObservationReason as Reason
-from noctaya_operator.judge.diagnose import BackendState, diagnose_backend, diagnose_pod
+from noctaya_operator.cluster.symptoms import BackendState, Finding, backend_symptom, pod_symptom
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import active
 from noctaya_operator.object_names import ObjectNames
@@ -57,7 +57,7 @@ TABLE: list[tuple[Object, Reason]] = [
 
 @pytest.mark.parametrize(("status", "reason"), TABLE)
 def test_l12_a_pod_is_seen_as_the_table_says(status: Object, reason: Reason) -> None:
-    assert diagnose_pod(pod(status)).reason is reason
+    assert pod_symptom(pod(status)).reason is reason
 
 
 def state(*pods: Object, deployment: Object | None = None, **more: Any) -> BackendState:
@@ -70,30 +70,34 @@ def state(*pods: Object, deployment: Object | None = None, **more: Any) -> Backe
     )
 
 
+def symptom_of(backend: BackendState) -> Finding:
+    return backend_symptom(backend, map(pod_symptom, backend.pods))
+
+
 def test_l12_the_most_urgent_reason_over_all_pods_counts_and_ties_go_by_message() -> None:
     pods = [
         pod(running(), name="a"),
         pod(waiting("CrashLoopBackOff"), name="c"),
         pod(waiting("CrashLoopBackOff"), name="b"),
     ]
-    found = diagnose_backend(state(*pods))
+    found = symptom_of(state(*pods))
     assert found.reason is Reason.CRASH_LOOP_BACK_OFF
     assert "Pod b" in found.message
-    assert diagnose_backend(state(*reversed(pods))) == found
+    assert symptom_of(state(*reversed(pods))) == found
 
 
 def test_l12_no_pod_is_activating() -> None:
-    assert diagnose_backend(state()).reason is Reason.ACTIVATING
+    assert symptom_of(state()).reason is Reason.ACTIVATING
 
 
 def test_l12_a_missed_progress_deadline_overrides_and_tells_the_cause() -> None:
     late = {"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"}
     deployment: Object = {"spec": {"replicas": 1}, "status": {"replicas": 1, "conditions": [late]}}
-    found = diagnose_backend(state(pod(waiting("ErrImagePull")), deployment=deployment))
+    found = symptom_of(state(pod(waiting("ErrImagePull")), deployment=deployment))
     assert found.reason is Reason.PROGRESS_DEADLINE_EXCEEDED
     assert "can't be pulled" in found.message
     deployment["status"]["replicas"] = 0
-    assert diagnose_backend(state(deployment=deployment)).reason is Reason.ACTIVATING
+    assert symptom_of(state(deployment=deployment)).reason is Reason.ACTIVATING
 
 
 @pytest.mark.parametrize(
@@ -105,11 +109,11 @@ def test_l12_a_missed_progress_deadline_overrides_and_tells_the_cause() -> None:
 )
 def test_o7_pods_that_can_not_be_created_are_seen(message: str, reason: Reason) -> None:
     deployment = refused(f'pods "chat-5d8-x7" is forbidden: {message}')
-    found = diagnose_backend(state(deployment=deployment))
+    found = symptom_of(state(deployment=deployment))
     assert (found.reason, found.hard) == (reason, True)
     assert message in found.message
     deployment["spec"]["replicas"] = 0
-    assert not diagnose_backend(state(deployment=deployment)).hard
+    assert not symptom_of(state(deployment=deployment)).hard
 
 
 def refused(message: str) -> Object:
@@ -133,7 +137,7 @@ def test_o10_a_namespace_whose_pod_security_refuses_a_pod_is_told_with_a_remedy(
     level: str, what: str, remedy: str
 ) -> None:
     message = f'pods "chat-5d8-x7" is forbidden: violates PodSecurity "{level}:v1.34": {what}'
-    found = diagnose_backend(state(deployment=refused(message)))
+    found = symptom_of(state(deployment=refused(message)))
     assert (found.reason, found.hard) == (Reason.POD_SECURITY_DENIED, True)
     assert f"Pod Security {level!r}, which forbids {what}" in found.message
     assert remedy in found.message
@@ -142,7 +146,7 @@ def test_o10_a_namespace_whose_pod_security_refuses_a_pod_is_told_with_a_remedy(
 def test_o9_the_name_of_each_pod_that_is_refused_is_not_news() -> None:
     for rest in ("exceeded quota: small", f'violates PodSecurity "restricted:latest": {PRIVILEGES}', "no"):
         told = {
-            diagnose_backend(state(deployment=refused(f'pods "chat-5d8-{end}" is forbidden: {rest}'))).message
+            symptom_of(state(deployment=refused(f'pods "chat-5d8-{end}" is forbidden: {rest}'))).message
             for end in ("aaaaa", "bbbbb")
         }
         assert len(told) == 1, told
@@ -158,7 +162,7 @@ def test_o9_the_name_of_each_pod_that_is_refused_is_not_news() -> None:
 def test_o10_an_image_that_starts_as_root_where_the_runtime_forbids_it_is_told_with_a_remedy(
     said: str,
 ) -> None:
-    found = diagnose_backend(state(pod(waiting("CreateContainerConfigError", message=said))))
+    found = symptom_of(state(pod(waiting("CreateContainerConfigError", message=said))))
     assert (found.reason, found.hard) == (Reason.POD_SECURITY_DENIED, True)
     assert said in found.message
     assert "set podSecurity.runAsUser" in found.message
@@ -184,7 +188,7 @@ def claim(phase: str = "Pending", **spec: Any) -> Object:
 def test_o7_a_claim_that_waits_for_a_missing_storage_class_is_seen(
     given: Object, classes: dict[str, bool] | None, missing: bool
 ) -> None:
-    found = diagnose_backend(state(pod({}), claim=given, storage_classes=classes))
+    found = symptom_of(state(pod({}), claim=given, storage_classes=classes))
     assert (found.reason is Reason.STORAGE_CLASS_MISSING) is missing
 
 
@@ -196,16 +200,16 @@ def test_o7_a_claim_is_no_trouble_while_a_replica_serves() -> None:
         claim=claim(storageClassName="slow"),
         storage_classes={},
     )
-    assert not diagnose_backend(given).hard
+    assert not symptom_of(given).hard
 
 
 def test_messages_stay_the_same_from_attempt_to_attempt() -> None:
     first = waiting("ErrImagePull", message='rpc error: manifest for "x:1" not found')
     second = waiting("ImagePullBackOff", message='Back-off pulling image "x:1": ErrImagePull: not found')
-    assert diagnose_pod(pod(first)) == diagnose_pod(pod(second))
+    assert pod_symptom(pod(first)) == pod_symptom(pod(second))
     early = waiting("CrashLoopBackOff", message="back-off 10s restarting failed container", restartCount=3)
     late = waiting("CrashLoopBackOff", message="back-off 5m0s restarting failed container", restartCount=9)
-    assert diagnose_pod(pod(early)) == diagnose_pod(pod(late))
+    assert pod_symptom(pod(early)) == pod_symptom(pod(late))
 
 
 def test_pods_that_are_over_or_going_do_not_count() -> None:
@@ -220,11 +224,11 @@ def test_pods_that_are_over_or_going_do_not_count() -> None:
 )
 def test_a_cache_in_a_zone_without_accelerators_is_explained(cause: str) -> None:
     elsewhere = {**UNSCHEDULABLE, "message": f"0/2 nodes are available: 1 node(s) {cause}."}
-    assert "one node or zone" in diagnose_pod(pod({"conditions": [elsewhere]})).message
-    assert "one node or zone" not in diagnose_pod(pod({"conditions": [UNSCHEDULABLE]})).message
+    assert "one node or zone" in pod_symptom(pod({"conditions": [elsewhere]})).message
+    assert "one node or zone" not in pod_symptom(pod({"conditions": [UNSCHEDULABLE]})).message
 
 
 def test_a_sidecar_that_keeps_a_pod_from_getting_ready_is_named() -> None:
-    found = diagnose_pod(pod(waiting("CrashLoopBackOff", container="logs")))
+    found = pod_symptom(pod(waiting("CrashLoopBackOff", container="logs")))
     assert found.message == "Pod chat-abc is being started; container logs waits with CrashLoopBackOff"
-    assert diagnose_pod(pod(waiting("ContainerCreating", container="logs"))).message.endswith("started")
+    assert pod_symptom(pod(waiting("ContainerCreating", container="logs"))).message.endswith("started")

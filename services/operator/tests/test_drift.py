@@ -6,7 +6,7 @@ from copy import deepcopy
 from typing import Any
 
 import pytest
-from noctaya_operator.decide.drift import (
+from noctaya_operator.cluster.drift import (
     differs,
     drifted,
     keep_own_fields,

@@ -8,7 +8,7 @@ from typing import Any
 from fake_apiserver.ownership import Manager, applied, updated
 from hypothesis import given
 from hypothesis import strategies as st
-from noctaya_operator.decide.drift import drifted, keep_own_fields
+from noctaya_operator.cluster.drift import drifted, keep_own_fields
 from noctaya_operator.kube.objects import Object
 
 US = Manager("noctaya-operator", "Apply")

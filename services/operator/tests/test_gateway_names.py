@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from noctaya_operator.report.model_names import EMPTY_SHARD, NameClaims, summarize
+from noctaya_operator.cluster.model_names import EMPTY_SHARD, NameClaims, summarize
 
 
 def text(created: str, *models: str, leaving: bool = False) -> str:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 from cluster import SECONDS, Cluster
-from noctaya_operator.decide.turns.room_requests import missed_hami
 from noctaya_operator.kube.resources import NODES, PODS
 from noctaya_operator.observe.pruning import keep_pod
+from noctaya_operator.room.requests import missed_hami
 from rooms import GPU, World, engine
 
 pytestmark = pytest.mark.looptime

@@ -6,10 +6,10 @@ from dataclasses import replace
 from itertools import product
 
 import pytest
-from noctaya_operator.decide.move import Facts, next_step
+from noctaya_operator.intent.move import GatewayState, next_step
 from noctaya_operator.plan.move import ALONE, Step, Way
 
-ALONE_THERE = Facts(
+ALONE_THERE = GatewayState(
     selected=True,
     way=Way.OWN,
     own_made=True,
@@ -63,7 +63,7 @@ THERE = replace(NEW, way=Way.SHARED, asked=True)
         (replace(NEW, selected=False), ALONE),
     ],
 )
-def test_each_step_follows_from_what_is_there(facts: Facts, step: Step) -> None:
+def test_each_step_follows_from_what_is_there(facts: GatewayState, step: Step) -> None:
     assert next_step(facts) == step
 
 
@@ -81,7 +81,7 @@ def test_clients_are_never_led_to_a_gateway_that_can_not_serve_them() -> None:
         "drained",
     )
     for way, *values in product(Way, *([(False, True)] * len(flags))):
-        facts = Facts(way=way, **dict(zip(flags, values, strict=True)))
+        facts = GatewayState(way=way, **dict(zip(flags, values, strict=True)))
         step = next_step(facts)
         if step.way is Way.SHARED and way is not Way.SHARED:
             assert facts.known, facts

@@ -8,8 +8,8 @@ import pytest
 from cluster import Cluster, waiting
 from noctaya_core.cluster.pull_failure import pull_failure
 from noctaya_core.engine.errors import known_cause
-from noctaya_operator.decide.adoption import keep_running_template
 from noctaya_operator.defaults import GATEWAY_IMAGE
+from noctaya_operator.intent.adoption import keep_running_template
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import DEPLOYMENTS, JOBS
 from samples import IMAGES, backend, objects, plan, pod_of, service

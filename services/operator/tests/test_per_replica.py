@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 from cluster import NAMESPACE, SECONDS, Cluster, pod, running
 from noctaya_api import names
-from noctaya_operator.judge.replica_download import download_time
+from noctaya_operator.facts.replica_download import download_time
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import JOBS, PODS, PVCS, STORAGE_CLASSES

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from noctaya_operator.decide.placement import can_run, runs_like
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.room.placement import can_run, runs_like
 
 NODE: Object = {
     "metadata": {"name": "one", "labels": {"zone": "a", "memory": "80"}},

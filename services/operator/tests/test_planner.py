@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 from cluster import Cluster
-from noctaya_operator.observe import planner
+from noctaya_operator.intent import planner
 
 pytestmark = pytest.mark.looptime
 

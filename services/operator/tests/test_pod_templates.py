@@ -10,12 +10,12 @@ import pytest
 from cluster import Cluster
 from fake_apiserver.protocol import Refused
 from noctaya_core.pod_template.refusals import template_problems
-from noctaya_operator.decide.turns.room_requests import accelerators_of
 from noctaya_operator.defaults import parse_chart_template
 from noctaya_operator.kube.objects import Object, deleting
 from noctaya_operator.kube.resources import JOBS
 from noctaya_operator.observe.pruning import keep_pod
 from noctaya_operator.plan.error import PlanError
+from noctaya_operator.room.requests import accelerators_of
 from noctaya_operator.settings import load_settings
 from samples import ALL_TEMPLATES, IMAGES, OCI, backend, objects, plan, pod_of, runtime, service
 

@@ -13,12 +13,11 @@ import pytest
 import rooms
 from cluster import EPOCH, NAMESPACE, SECONDS, Cluster, running, waiting
 from noctaya_api import names
-from noctaya_operator.decide.autoscaler_events import current_sign, signs_of
-from noctaya_operator.judge.pod_wait import SENTENCES
+from noctaya_operator.facts.autoscaler_events import SeenEvent, current_sign, signs_of
+from noctaya_operator.facts.pod_wait import SENTENCES
 from noctaya_operator.kinds import SCALED_OBJECTS, WORKLOADS
 from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.kube.resources import EVENTS, NODES, PODS, Resource
-from noctaya_operator.snapshot import SeenEvent
 from rooms import GPU
 from updates import NEW, OLD, serving
 from world import simulated

@@ -227,7 +227,7 @@ async def test_a_failure_after_a_foreseen_refusal_gets_its_minute() -> None:
 
 
 async def test_a_webhook_is_asked_less_often_with_more_workloads(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("noctaya_operator.observe.admission.LONG_PAUSE", timedelta(seconds=10))
+    monkeypatch.setattr("noctaya_operator.apply.admission.LONG_PAUSE", timedelta(seconds=10))
     async with Cluster() as cluster:
         refuse(cluster, WEBHOOK)
         await cluster.idle_service()

@@ -10,12 +10,12 @@ from cluster import NAMESPACE
 from metering import metered
 from noctaya_api import names
 from noctaya_core.turns import Contender, Replica, decide
-from noctaya_operator.decide.turns.room import lacks_room
-from noctaya_operator.decide.turns.room_pods import REQUIRED
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import NODES, PODS, RESOURCE_CLAIMS, RESOURCE_SLICES, Resource
 from noctaya_operator.observe.nodes import FRESH
 from noctaya_operator.observe.pruning import keep_foreign_pod
+from noctaya_operator.room.accounts import lacks_room
+from noctaya_operator.room.pods import REQUIRED
 from rooms import GPU, World, engine, pod, service_labels
 
 pytestmark = pytest.mark.looptime

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_operator.decide.turns.room import lacks_room, pod_of_template, why_unplaced
-from noctaya_operator.decide.turns.room_pods import limits_of, requests_of
-from noctaya_operator.decide.turns.room_requests import accelerators_of
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.observe.pruning import keep_pod
+from noctaya_operator.room.accounts import lacks_room, pod_of_template, why_unplaced
+from noctaya_operator.room.pods import limits_of, requests_of
+from noctaya_operator.room.requests import accelerators_of
 from rooms import GI, GPU, container, engine, refused_deployment
 
 

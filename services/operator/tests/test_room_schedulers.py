@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_operator.decide.turns.room import lacks_room, why_unplaced
 from noctaya_operator.kube.objects import Object
+from noctaya_operator.room.accounts import lacks_room, why_unplaced
 from rooms import GPU, World, engine, pod
 
 pytestmark = pytest.mark.looptime

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from cluster import NAMESPACE, Cluster, pod, raw_runtime
-from noctaya_operator import decision
+from noctaya_operator.decide import objects
 from noctaya_operator.kube.resources import DEPLOYMENTS
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, render_all
@@ -73,7 +73,7 @@ async def test_an_error_that_nobody_foresaw_stays_with_its_service(monkeypatch: 
 
     async with Cluster() as cluster:
         await cluster.idle_service(name="odd")
-        monkeypatch.setattr(decision, "render_all", faulty)
+        monkeypatch.setattr(objects, "render_all", faulty)
         await cluster.change("odd", endpoint={"maxQueue": 7})
         await cluster.idle_service()
         assert cluster.status()["phase"] == "ScaledToZero"

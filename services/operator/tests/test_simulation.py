@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NoReturn
 
 import pytest
-from noctaya_operator.decide.update import access
+from noctaya_operator.intent import access
 from world.kubernetes.containers import Container
 from world.programs import agent, lora
 from world.search import Story, broken_rules

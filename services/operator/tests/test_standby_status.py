@@ -10,7 +10,7 @@ from cluster import NAMESPACE, Cluster, raw_runtime
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
-from noctaya_operator.judge.diagnose import refusal
+from noctaya_operator.cluster.symptoms import refusal
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.objects import annotations_of
 from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, EVENTS, PODS

@@ -8,7 +8,7 @@ import pytest
 from cluster import NAMESPACE, Cluster
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import StandbyState, StandbyStatus
-from noctaya_operator.judge.start import judge_start, live_stamp
+from noctaya_operator.judge.judgment import judge
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import DEPLOYMENTS
@@ -133,13 +133,13 @@ async def test_a_wait_for_a_device_keeps_no_request_for_ever(monkeypatch: pytest
     async with served() as world:
         await image(world, HANGS)
         await world.settle(120)
-    snapshot, observed = spy.call_args.args
-    assert update_hold(snapshot, observed)
+    facts, observed = spy.call_args.args
+    assert update_hold(facts, observed)
     standby = StandbyStatus.model_construct(state=StandbyState.WAITING)
-    status = snapshot.status.model_copy(update={"standby": standby})
-    snapshot = replace(snapshot, status=status)
-    verdict = judge_start(snapshot, live_stamp(snapshot))
-    assert update_hold(snapshot, replace(observed, verdict=verdict)) is None
+    status = facts.status.model_copy(update={"standby": standby})
+    facts = replace(facts, status=status)
+    verdict = judge(facts).verdict
+    assert update_hold(facts, replace(observed, verdict=verdict)) is None
 
 
 @simulated

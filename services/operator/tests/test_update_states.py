@@ -11,7 +11,7 @@ from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState
 from noctaya_core.update.access import NoWayBack
 from noctaya_core.update.failure import Failure
 from noctaya_core.update.states import FAILED, Seen, Wanted, advance, follow_spec
-from noctaya_operator.decide.update.access import way_back
+from noctaya_operator.intent.access import way_back
 from noctaya_operator.plan.revision import inputs_of
 from samples import merged, raw_service, runtime, service
 

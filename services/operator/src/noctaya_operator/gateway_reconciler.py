@@ -15,10 +15,14 @@ from noctaya_api.v1alpha1.llmgateway import LLMGatewayStatus
 from noctaya_core.cluster.limit_ranges import Bounds
 from noctaya_core.remote_models import remote_problems
 
+from noctaya_operator.apply.admission import Admission
 from noctaya_operator.apply.courier import Courier
 from noctaya_operator.apply.orphans import adopt_for_gateway
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.apply.writer import ObjectWriter
+from noctaya_operator.cluster.conditions import stalls_in
+from noctaya_operator.cluster.model_names import shown
+from noctaya_operator.decide.decision import FOREIGN_RETRY, SECRET_RECHECK
 from noctaya_operator.decide.gateway_owners import (
     check_gateway_ownership,
     is_co_owned,
@@ -26,16 +30,14 @@ from noctaya_operator.decide.gateway_owners import (
     owning_services,
 )
 from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, delete_if_ours, needs_dry_run, owned
-from noctaya_operator.decision import FOREIGN_RETRY, SECRET_RECHECK
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.judge.conditions import stalls_in
+from noctaya_operator.judge.admission import PodRefusal
 from noctaya_operator.judge.protection import FORMER_KEYS_GRACE
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, NotFound
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, metadata_of
 from noctaya_operator.object_names import GatewayNames, deployment_ref, shared_labels
-from noctaya_operator.observe.admission import Admission
 from noctaya_operator.observe.documents import Documents, loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.shared_gateways import SharedGateways
@@ -49,8 +51,7 @@ from noctaya_operator.render.shards import REMOTE
 from noctaya_operator.render.shared_gateway import has_keys, keys_to_mount, render_gateway
 from noctaya_operator.report.gateway_status import gateway_status, refused_status
 from noctaya_operator.report.ignored_settings import ignored_metadata
-from noctaya_operator.report.model_names import shown
-from noctaya_operator.snapshot import PodRefusal, soonest
+from noctaya_operator.watched import soonest
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -15,10 +15,10 @@ from prometheus_client import CollectorRegistry, Counter, Histogram
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from noctaya_operator.judge.autoscaling_state import paused_by
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.objects import Key, key_of, labels_of
 from noctaya_operator.kube.resources import Resource
+from noctaya_operator.plan.autoscaling import paused_by
 
 ACTIVATION_BUCKETS = (0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 3600)
 """From a process that is there already to the longest wait for a node."""

@@ -19,6 +19,7 @@ from noctaya_service.process.supervisor import Supervisor
 from prometheus_client import CollectorRegistry
 
 from noctaya_operator.apply.activation_trace import ActivationTracer
+from noctaya_operator.apply.admission import Admission
 from noctaya_operator.apply.courier import Courier
 from noctaya_operator.apply.executor import Executor
 from noctaya_operator.apply.publish import StatusWriter
@@ -26,6 +27,7 @@ from noctaya_operator.apply.reporter import Reporter
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.defaults import Defaults
 from noctaya_operator.gateway_reconciler import GatewayReconciler
+from noctaya_operator.intent.planner import Planner
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.controller import Controller
@@ -41,7 +43,6 @@ from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.observe import pruning
 from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.activity_poller import ActivityPoller
-from noctaya_operator.observe.admission import Admission
 from noctaya_operator.observe.cache_nodes import CacheNodes
 from noctaya_operator.observe.caches import OURS, SHARED, WRITTEN, Caches, Removals
 from noctaya_operator.observe.catalogs import GatewayCatalog, RuntimeCatalog
@@ -55,7 +56,6 @@ from noctaya_operator.observe.name_survey import NameSurvey
 from noctaya_operator.observe.nodes import RoomReader
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.observe.pending_pods import PendingPods
-from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.pod_waits import PodWaits
 from noctaya_operator.observe.poller import Fetch, fetch_from_pod
 from noctaya_operator.observe.probe_poller import ProbePoller
@@ -63,13 +63,13 @@ from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.queues import QueueWatch
 from noctaya_operator.observe.runtime_changes import RuntimeChanges
 from noctaya_operator.observe.shared_gateways import SharedGateways
-from noctaya_operator.observe.stops import Stops
-from noctaya_operator.observe.trials import Trials
 from noctaya_operator.observe.update_fits import UpdateFits
 from noctaya_operator.reconciler import ServiceReconciler
 from noctaya_operator.referee import Referee
 from noctaya_operator.runtime_reconciler import RuntimeReconciler
 from noctaya_operator.settings import identity
+from noctaya_operator.stops import Stops
+from noctaya_operator.trials import Trials
 from noctaya_operator.watches import WATCHES, Triggers, subscribe, subscribe_referee
 
 if TYPE_CHECKING:
@@ -203,12 +203,14 @@ class Operator:
         )
         metrics.watch_usage(self._meter.totals)
         changes = RuntimeChanges(self._catalog, reflectors[LLM_SERVICES].cache)
+        planner = Planner(self._catalog, replace(defaults, single_tenant=single_tenant))
+        self._catalog.subscribe(lambda _selectors: planner.forget_plans())
         self._services = ServiceReconciler(
-            Observer(
+            planner=planner,
+            observer=Observer(
                 caches=self.caches,
                 live=live,
                 claim_templates=self._claim_templates,
-                planner=Planner(self._catalog, replace(defaults, single_tenant=single_tenant)),
                 lookups=lookups,
                 lost_nodes=LostNodes(client),
                 cache_nodes=CacheNodes(client),
@@ -221,13 +223,10 @@ class Operator:
                 probes=self._probes,
                 key_files=self._key_files,
                 gateways=self._shared,
-                stops=self._stops,
-                trials=self._trials,
                 meter=self._meter,
-                turns=self._referee.orders,
                 now=now,
             ),
-            Executor(
+            executor=Executor(
                 writer=objects,
                 reporter=reporter,
                 gateways=self._shared,
@@ -235,8 +234,11 @@ class Operator:
                 probes=self._probes,
                 meter=self._meter,
             ),
-            self._admission,
-            changes,
+            admission=self._admission,
+            referee=self._referee.orders,
+            stops=self._stops,
+            trials=self._trials,
+            changes=changes,
         )
         self._runtimes = RuntimeReconciler(
             self.caches,

@@ -1,73 +1,81 @@
-"""One pass over one service: observe, decide, carry out.
+"""One pass over one service. `_pass` makes four values, and no stage changes an earlier one.
+
+    intent     the revision that should run, and its plan      intent/intent.py
+    facts      what was read                                   facts/facts.py, read by observe/observer.py
+    judgment   what the facts mean                             judge/judgment.py
+    decision   the writes, and then the status and notices     decide/decision.py, report/report.py
 
 A pass that fails names its step in the status. After an error of the API server it is retried with backoff;
-after a refusal it runs again when the service, a runtime or the object in the way changes. In both cases a
-second, smaller pass keeps the frontend up to date in front of the engine as it is.
+after a refusal it runs again when the service, a runtime or the object in the way changes. In both cases
+`_frontend_pass` keeps the gateways up to date in front of the engine as it is.
 """
 
 from __future__ import annotations
 
 import logging
 from collections import Counter
-from dataclasses import replace
-from typing import Final, TypeVar
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Final
 
-from noctaya_api.conditions import ConditionType, StepReason
+from noctaya_api.conditions import ConditionType
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
+from noctaya_operator.apply.admission import Admission
 from noctaya_operator.apply.executor import Executor
 from noctaya_operator.apply.orphans import adopt_for_service
-from noctaya_operator.decide.move import decide_move
+from noctaya_operator.cluster.conditions import stalls_in, stored_status
+from noctaya_operator.decide.decision import FOREIGN_RETRY, Changes, Refusal, decide, decide_frontend
 from noctaya_operator.decide.standby import turning_on
-from noctaya_operator.decide.update.choice import UpdateRefused
-from noctaya_operator.decision import (
-    FOREIGN_RETRY,
-    Decision,
-    decide,
-    decide_frontend,
-    refuse,
-    with_refused_update,
-)
-from noctaya_operator.judge.conditions import stalls_in, stored_status
-from noctaya_operator.kinds import SCALED_OBJECTS
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.intent.choice import UpdateRefused
+from noctaya_operator.intent.intent import Intent, intend, intend_frontend
+from noctaya_operator.intent.planner import Planner
+from noctaya_operator.judge.admission import PodRefusal
+from noctaya_operator.judge.judgment import judge, judge_frontend
 from noctaya_operator.kube.controller import DONE, Result
-from noctaya_operator.kube.errors import AlreadyExists, ApiError, BadRequest, Forbidden, Invalid
+from noctaya_operator.kube.errors import AlreadyExists, ApiError
 from noctaya_operator.kube.objects import Key, Object, condition_of, deleting, key_of
-from noctaya_operator.observe.admission import Admission
 from noctaya_operator.observe.observer import Observer
 from noctaya_operator.observe.runtime_changes import RuntimeChanges
-from noctaya_operator.plan.error import BeingRecreated, PlanError, StepFailed
+from noctaya_operator.plan.error import PlanError, StepFailed
+from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.revision import Update
+from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.plan.turns import TurnOrders
+from noctaya_operator.report.report import PassReport, report_decision, report_refusal
 from noctaya_operator.report.status import unforeseen
-from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, soonest
+from noctaya_operator.stops import Stops
+from noctaya_operator.trials import Trials
+from noctaya_operator.watched import Watched, soonest
 
 log = logging.getLogger(__name__)
 
 MAX_FAILED_PASSES: Final = 3
 """Failed passes in a row before the status reports a transient error or a bug."""
 
-S = TypeVar("S", bound=FrontendSnapshot)
 
-
+@dataclass(frozen=True, kw_only=True)
 class ServiceReconciler:
     """Reconciles LLMServices."""
 
-    def __init__(
-        self, observer: Observer, executor: Executor, admission: Admission, changes: RuntimeChanges
-    ) -> None:
-        self._changes = changes
-        self._admission = admission
-        self._observer = observer
-        self._executor = executor
-        self._failures: Counter[Key] = Counter()
+    planner: Planner
+    observer: Observer
+    executor: Executor
+    admission: Admission
+    referee: Callable[[Key], TurnOrders]
+    stops: Stops
+    trials: Trials
+    changes: RuntimeChanges
+    _failures: Counter[Key] = field(default_factory=Counter)
 
     async def reconcile(self, key: Key) -> Result:
-        """One pass. Raises `ApiError` when it is to be retried."""
-        service = self._executor.reporter.newest(key)
+        """Make one pass. Raises `ApiError` when it is to be retried."""
+        service = self.executor.reporter.newest(key)
         if service is None or deleting(service):
             return self._forget(key)
         try:
-            with self._changes.reporting(key):
+            with self.changes.reporting(key):
                 return await self._pass(service)
         except ApiError:
             raise
@@ -76,67 +84,97 @@ class ServiceReconciler:
             raise
 
     async def _pass(self, service: Object) -> Result:
-        held = None
         update = None
+        held = None
         try:
-            await adopt_for_service(
-                service, self._observer.caches, self._observer.live, self._executor.writer
-            )
-            cached = self._moved(self._observer.from_caches(service))
-            update = cached.update
-            snapshot = await self._observer.complete(cached)
-            decision = decide(snapshot)
+            await adopt_for_service(service, self.observer.caches, self.observer.live, self.executor.writer)
+            watched = self.observer.watched(service)
+
+            # The spec's revision should run, or the last good one while an update can't.
+            intent = intend(watched, self.planner)
+            update = intent.update
+            self._track_move(watched, intent)
+
+            # All reads from nodes, Events, logs and gateways happen here.
+            facts = await self.observer.facts(watched, intent, self._turn_orders(watched))
+
+            # Failures are recognised here: of one Pod in judge/diagnosis.py, of a revision's start in
+            # judge/start.py, and of a replica that runs but doesn't serve in judge/outage.py.
+            judgment = judge(facts)
+
+            # Remedies are chosen here: a repair in decide/repair/steps.py, a new Pod in
+            # decide/replacements.py, a rollback in decide/update/evidence.py, and a start or a stop in
+            # decide/precedence.py.
+            may_begin_trial = self.trials.may_begin(facts)
+            decision = decide(facts, judgment, may_begin_trial=may_begin_trial)
             held = decision.held
-            await self._executor.write(decision)
-            if not decision.refused:
-                decision = await self._with_admission(snapshot, decision)
-                await self._executor.carry_out(decision)
+            await self.executor.write(decision)
+
+            # Admission can only be asked about workloads that are written. So its refusal is judged late,
+            # and changes only the report.
+            denied, ask_again = await self._ask_admission(facts, decision)
+            if denied is not None:
+                decision = decide(facts, judge(facts, denied), may_begin_trial=may_begin_trial)
+            if isinstance(decision, Refusal):
+                raise decision.error
+
+            # A failure brings its sentence from where it was recognised. The list in report/status.py picks
+            # the message of each condition, and those in report/notices.py pick what waiting clients hear.
+            report = report_decision(facts, decision)
+            await self.executor.publish(report)
+            return self._result(report, ask_again)
         except PlanError as error:
             update = error.update if isinstance(error, UpdateRefused) else update
-            decision = self._refusal(service, error.reason, error.message, held=held)
-            decision = replace(decision, awaits_deletion=isinstance(error, BeingRecreated))
+            return self._result(await self._frontend_pass(service, error, update, held=held))
         except StepFailed as failure:
             return await self._step_failed(service, failure, update, held=held)
-        if decision.refused:
-            decision = await self._keep_frontend(decision, update, is_final=not decision.awaits_deletion)
-        del self._failures[key_of(service)]
-        return Result(requeue_after=soonest(self._requeue_after(decision), self._stalls_in(decision)))
 
-    def _requeue_after(self, decision: Decision) -> float | None:
-        """A new state of an update asks for a pass at once, which would spin if its status was refused."""
-        update = decision.status.update
-        if update is None or decision.requeue_after != 0:
-            return decision.requeue_after
-        stored = stored_status(
-            LLMServiceStatus, self._executor.reporter.newest(key_of(decision.service)) or {}
-        )
-        return 0 if stored.update and stored.update.state is update.state else FOREIGN_RETRY
+    async def _frontend_pass(
+        self, service: Object, error: PlanError | StepFailed, update: Update | None, *, held: bool | None
+    ) -> PassReport:
+        """Report a step that can't be done, and bring keys, moves, pauses and turns to the service anyway."""
+        watched = self.observer.watched(service)
+        _, document = self.observer.gateways.document(service)
+        intent = intend_frontend(watched, document, self.planner.defaults)
+        self._track_move(watched, intent)
+        facts = await self.observer.frontend_facts(watched, intent, self._turn_orders(watched))
+        self.trials.may_begin(facts)  # a refused service leaves the queue
+        decision = decide_frontend(facts, judge_frontend(facts), error, update, held=held)
+        transient = await self.executor.write_each(decision)
+        report = report_refusal(facts, decision, error)
+        await self.executor.publish(report)
+        if transient is not None:
+            raise transient
+        return report
 
-    async def _with_admission(self, snapshot: Snapshot, written: Decision) -> Decision:
-        """Decide the rest of the pass, with what admission says about the stored workloads."""
-        refusal, due = await self._admission.of_service(snapshot)
-        decision = written if refusal is None else decide(replace(snapshot, pod_refusal=refusal))
-        return replace(decision, dry_runs=(), writes=(), requeue_after=soonest(decision.requeue_after, due))
-
-    def _stalls_in(self, decision: Decision) -> float | None:
-        """Seconds until the service is Stalled; None also if the API server has refused its status."""
-        stored = condition_of(self._executor.reporter.newest(key_of(decision.service)), ConditionType.STALLED)
-        return stalls_in(decision.status.conditions, self._observer.now()) if stored else None
-
-    def _moved(self, cached: S) -> S:
-        """The snapshot with the next step between gateways.
-
-        The step is tracked before anything is awaited, so that no delivery of a document goes unnoticed.
-        """
-        move, gateway = decide_move(cached), cached.membership.gateway
-        if gateway is not None:
-            self._executor.gateways.track(
-                key_of(cached.service),
+    def _track_move(self, watched: Watched, intent: Intent[ServicePlan] | Intent[FrontendPlan]) -> None:
+        """Note the step between gateways before anything is awaited, so that no delivery goes unnoticed."""
+        if (gateway := watched.membership.gateway) is not None:
+            self.observer.gateways.track(
+                key_of(watched.service),
                 gateway.name,
-                servable=move.servable,
-                awaits_delivery=move.awaits_delivery or turning_on(cached),
+                servable=intent.move.servable,
+                awaits_delivery=intent.move.awaits_delivery or turning_on(watched, intent.plan),
             )
-        return move.snapshot
+
+    def _turn_orders(self, watched: Watched) -> TurnOrders:
+        return self.stops.orders(watched, self.referee(key_of(watched.service)))
+
+    async def _ask_admission(self, facts: Facts, decision: Changes) -> tuple[PodRefusal | None, float | None]:
+        return (None, None) if isinstance(decision, Refusal) else await self.admission.of_service(facts)
+
+    def _result(self, report: PassReport, ask_again: float | None = None) -> Result:
+        """End a pass. A status that the API server has refused must not make the next pass spin."""
+        key = key_of(report.service)
+        del self._failures[key]
+        stored = self.executor.reporter.newest(key) or {}
+        delay = soonest(report.requeue_after, ask_again)
+        if delay == 0 and report.status.update is not None:
+            update = stored_status(LLMServiceStatus, stored).update
+            delay = 0 if update and update.state is report.status.update.state else FOREIGN_RETRY
+        if condition_of(stored, ConditionType.STALLED):
+            delay = soonest(delay, stalls_in(report.status.conditions, self.observer.now()))
+        return Result(requeue_after=delay)
 
     async def _step_failed(
         self, service: Object, failure: StepFailed, update: Update | None, *, held: bool | None
@@ -145,31 +183,15 @@ class ServiceReconciler:
         if any(cause.get("reason") == "NamespaceTerminating" for cause in error.details.get("causes") or ()):
             return DONE
         if self._keeps_failing(service) or not (error.transient or isinstance(error, AlreadyExists)):
-            refusal = self._refusal(service, failure.reason, str(failure), held=held)
-            is_final = isinstance(error, BadRequest | Forbidden | Invalid)
-            await self._keep_frontend(refusal, update, is_final=is_final)
+            await self._frontend_pass(service, failure, update, held=held)
         raise error
-
-    def _refusal(self, service: Object, reason: StepReason, message: str, *, held: bool | None) -> Decision:
-        attached = self._observer.caches.get(SCALED_OBJECTS, key_of(service)) is not None
-        return replace(
-            refuse(service, reason, message, attached=attached, now=self._observer.now()), held=held
-        )
-
-    async def _keep_frontend(self, refusal: Decision, update: Update | None, *, is_final: bool) -> Decision:
-        """Report a refusal, and bring keys, moves, pauses and turns to the service all the same."""
-        cached = self._moved(self._observer.frontend_from_caches(refusal.service))
-        decision = decide_frontend(await self._observer.complete_frontend(cached), refusal)
-        decision = with_refused_update(decision, update, is_final=is_final, now=cached.now)
-        await self._executor.carry_out_each(decision)
-        return decision
 
     async def _report_bug(self, service: Object, error: Exception) -> None:
         if not self._keeps_failing(service):
             return
         try:
-            status = unforeseen(service, error, now=self._observer.now())
-            await self._executor.carry_out(Decision(service=service, status=status))
+            status = unforeseen(service, error, now=self.observer.now())
+            await self.executor.publish(PassReport(service=service, status=status))
         except Exception:
             log.exception("the status of %s can't report an error", key_of(service))
 
@@ -180,13 +202,6 @@ class ServiceReconciler:
 
     def _forget(self, key: Key) -> Result:
         del self._failures[key]
-        self._changes.forget(key)
-        observer = self._observer
-        observer.stops.forget(key)
-        observer.trials.forget(key)
-        observer.meter.forget(key)
-        observer.key_files.forget(key)
-        observer.probes.forget(key)
-        for part in (observer.progress, observer.activations, observer.gateways, self._executor.reporter):
+        for part in (self.changes, self.stops, self.trials, self.observer, self.executor.reporter):
             part.forget(key)
         return DONE

@@ -22,20 +22,14 @@ from noctaya_core.turns import Decision, Obstacle, Place, Turn, Wait
 from noctaya_core.turns.history import History
 from noctaya_core.turns.messages import ACCELERATORS, HOPELESS, HOST_ROOM
 
+from noctaya_operator.cluster.conditions import stored_status
 from noctaya_operator.decide.turns.contenders import (
     KEDA_SETTLE,
     NOTICE_DELAY,
-    Observed,
-    awaits_node,
     confirmed_warm_at,
     contender_of,
 )
-from noctaya_operator.decide.turns.room import ClusterRoom, why_unplaced
-from noctaya_operator.decide.turns.room_claims import awaits_claim
-from noctaya_operator.decide.turns.room_pods import MEMORY
-from noctaya_operator.decide.turns.room_quotas import REFUSED_BY
-from noctaya_operator.decide.turns.room_requests import accelerators_of, lacks_accelerators
-from noctaya_operator.judge.conditions import stored_status
+from noctaya_operator.facts.contenders import Observed, awaits_node
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of, key_of
 from noctaya_operator.observe.activity_poller import ActivityPoller
@@ -45,6 +39,11 @@ from noctaya_operator.observe.nodes import FRESH, RoomReader
 from noctaya_operator.observe.pending_pods import KeepWarm, PendingPods
 from noctaya_operator.plan.trial import is_on_trial
 from noctaya_operator.plan.turns import NO_ORDERS, Shortage, TurnOrders, turn_of
+from noctaya_operator.room.accounts import ClusterRoom, why_unplaced
+from noctaya_operator.room.claims import awaits_claim
+from noctaya_operator.room.pods import MEMORY
+from noctaya_operator.room.quotas import REFUSED_BY
+from noctaya_operator.room.requests import accelerators_of, lacks_accelerators
 
 log = logging.getLogger(__name__)
 

@@ -22,8 +22,8 @@ from pydantic import ValidationError
 
 from noctaya_operator.apply.kept_image import ImageKeeper, starting
 from noctaya_operator.apply.publish import StatusWriter
+from noctaya_operator.cluster.conditions import Verdict, find_condition, set_conditions, stored_status
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.judge.conditions import Verdict, find_condition, set_conditions, stored_status
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import Forbidden, Invalid

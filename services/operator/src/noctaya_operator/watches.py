@@ -15,8 +15,9 @@ from typing import Any, Final
 from noctaya_api import names
 from noctaya_core.pod_template.merge import container_of
 
+from noctaya_operator.apply.admission import RULES, keep_rule
 from noctaya_operator.decide.autoscaling import started_at
-from noctaya_operator.decide.turns.holdings import sharing_group
+from noctaya_operator.facts.usage import sharing_group
 from noctaya_operator.judge.admission import replica_failure
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.cache import Cache
@@ -46,7 +47,6 @@ from noctaya_operator.kube.resources import (
 )
 from noctaya_operator.kube.workqueue import WorkQueue
 from noctaya_operator.object_names import ObjectNames
-from noctaya_operator.observe.admission import RULES, keep_rule
 from noctaya_operator.observe.caches import (
     BY_RUNTIME_SELECTOR,
     BY_SHARED_DEVICE,

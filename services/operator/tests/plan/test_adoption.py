@@ -6,8 +6,8 @@ from copy import deepcopy
 
 import alpha
 import pytest
-from noctaya_operator.decide.adoption import keep_running_template, with_defaults
-from noctaya_operator.decide.drift import drifted, with_pod_hash
+from noctaya_operator.cluster.drift import drifted, with_pod_hash
+from noctaya_operator.intent.adoption import keep_running_template, with_defaults
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.render import backend as renderer
 from samples import FROM_ALPHA, backend, plan, pod_of, raw_service, runtime, service

@@ -6,7 +6,7 @@ import alpha
 import pytest
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_operator.decide.create_once import judge
+from noctaya_operator.decide.create_once import adoption_patch
 from noctaya_operator.kube.objects import Object, owner_reference
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.hashes import spec_hash
@@ -23,7 +23,7 @@ LOCK = {"uid": "uid-of-PersistentVolumeClaim-chat-cache", "resourceVersion": "7"
 
 
 def judged(planned: ServicePlan, kind: str, live: Object, *, owner: Object = OWNER) -> Object | None:
-    return judge(planned, rendered(planned)[kind], live=live, owner=owner)
+    return adoption_patch(planned, rendered(planned)[kind], live=live, owner=owner)
 
 
 def as_created(planned: ServicePlan, kind: str) -> Object:

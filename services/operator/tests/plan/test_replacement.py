@@ -7,7 +7,7 @@ from typing import Any
 
 import alpha
 import pytest
-from noctaya_operator.decide.create_once import judge
+from noctaya_operator.decide.create_once import adoption_patch
 from noctaya_operator.decide.weights import Replacement, WeightsFacts, decide_weights
 from noctaya_operator.kube.objects import Object, owner_reference
 from noctaya_operator.plan.error import PlanError
@@ -78,7 +78,7 @@ def test_without_the_wish_another_model_is_refused_and_the_way_out_named() -> No
     former, planned = complete(made(override(), JOB)), override("hf://org/other")
     assert replaced(planned, job=former) == {}
     with pytest.raises(PlanError, match=r"cache\.replace"):
-        judge(planned, rendered(planned)[JOB], live=former, owner=OWNER)
+        adoption_patch(planned, rendered(planned)[JOB], live=former, owner=OWNER)
 
 
 def test_a_claim_is_replaced_with_its_download_once_nothing_runs() -> None:
@@ -102,7 +102,7 @@ def test_a_retained_claim_is_never_replaced() -> None:
     claim = alpha.claim(OWNER, hashed=HASH_50_GI)
     assert replaced(planned, claim=claim) == {}
     with pytest.raises(PlanError, match=r"cache\.retain to false"):
-        judge(planned, rendered(planned)[CLAIM], live=claim, owner=OWNER)
+        adoption_patch(planned, rendered(planned)[CLAIM], live=claim, owner=OWNER)
 
 
 def test_a_download_older_than_its_claim_filled_another_one() -> None:
@@ -156,7 +156,7 @@ def test_a_claim_grows_where_its_class_lets_it() -> None:
     planned = override(size="60Gi", replace=True)
     live = {**alpha.claim(OWNER, hashed=HASH_50_GI), "status": {"phase": "Bound"}}
     assert replaced(planned, claim=live, growing=GROWING) == {}
-    patch = judge(planned, rendered(planned)[CLAIM], live=live, owner=OWNER, growing=GROWING)
+    patch = adoption_patch(planned, rendered(planned)[CLAIM], live=live, owner=OWNER, growing=GROWING)
     assert patch is not None
     assert patch["spec"] == {"resources": {"requests": {"storage": "60Gi"}}}
     assert set(patch["metadata"]) == {"uid", "resourceVersion", "annotations"}
@@ -176,5 +176,5 @@ def test_a_claim_that_can_not_grow_is_refused_or_replaced(
     live = {**alpha.claim(OWNER, hashed=HASH_50_GI), "status": {"phase": phase}}
     planned = override(size=size)
     with pytest.raises(PlanError, match=why):
-        judge(planned, rendered(planned)[CLAIM], live=live, owner=OWNER, growing=growing)
+        adoption_patch(planned, rendered(planned)[CLAIM], live=live, owner=OWNER, growing=growing)
     assert "PersistentVolumeClaim" in replaced(override(size=size, replace=True), claim=live, growing=growing)

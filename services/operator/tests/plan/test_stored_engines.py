@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from noctaya_operator.decide.adoption import keep_running_template
+from noctaya_operator.intent.adoption import keep_running_template
 from noctaya_operator.kube.objects import Object
 from samples import backend, merged, plan, runtime, service
 

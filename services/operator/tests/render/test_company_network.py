@@ -12,9 +12,9 @@ import trustme
 import yaml
 from noctaya_api import names
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
-from noctaya_operator.decide.adoption import keep_running_template
-from noctaya_operator.decide.drift import with_pod_hash
+from noctaya_operator.cluster.drift import with_pod_hash
 from noctaya_operator.defaults import PodTemplates, parse_chart_template
+from noctaya_operator.intent.adoption import keep_running_template
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.settings import OperatorSettings

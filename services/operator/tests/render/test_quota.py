@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_operator.judge.diagnose import refusal
+from noctaya_operator.cluster.symptoms import refusal
 from noctaya_operator.kube.objects import Object
 from samples import OCI, engine, objects, plan, pod_of, runtime, service
 

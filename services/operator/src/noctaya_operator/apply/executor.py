@@ -7,7 +7,8 @@ from dataclasses import dataclass
 
 from noctaya_operator.apply.reporter import Reporter
 from noctaya_operator.apply.writer import ObjectWriter
-from noctaya_operator.decision import Decision
+from noctaya_operator.decide.decision import Changes
+from noctaya_operator.kube.errors import ApiError
 from noctaya_operator.kube.objects import Object, key_of
 from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.meter import Meter
@@ -15,6 +16,7 @@ from noctaya_operator.observe.probe_poller import ProbePoller
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.report.document import DocumentUpdate
+from noctaya_operator.report.report import PassReport
 
 log = logging.getLogger(__name__)
 
@@ -30,29 +32,13 @@ class Executor:
     probes: ProbePoller
     meter: Meter
 
-    async def carry_out(self, decision: Decision) -> None:
-        """Write the objects, then the notices on Pods, for which held requests wait, then the status.
-
-        Raises:
-            PlanError: a dry run failed; nothing was written.
-            StepFailed: the write of an object failed; the status was not written.
-            ApiError: the write of the status or of a notice failed.
-        """
-        await self.write(decision)
-        self.reporter.emit(decision.service, decision.events)
-        await self._publish(decision)
-
-    async def write(self, decision: Decision) -> None:
-        """Write only the objects. Raises as `carry_out`."""
+    async def write(self, decision: Changes) -> None:
+        """Write the objects. Raises PlanError if a dry run fails, and StepFailed if a write does."""
         await self.writer.dry_run.check(decision.dry_runs)
         await self.writer.write(decision.writes)
 
-    async def carry_out_each(self, decision: Decision) -> None:
-        """Like `carry_out`, for writes that are independent: one that fails holds up nothing else.
-
-        Raises:
-            ApiError: a write failed and may succeed when it is tried again.
-        """
+    async def write_each(self, decision: Changes) -> ApiError | None:
+        """Make independent writes, so one that fails holds up no other. Return an error that may pass."""
         transient = None
         for write in decision.writes:
             try:
@@ -62,35 +48,35 @@ class Executor:
                 log.warning("%s is not written: %s", write.ref, failure)
                 if isinstance(failure, StepFailed) and failure.error.transient:
                     transient = failure.error
-        await self._publish(decision)
-        if transient is not None:
-            raise transient
+        return transient
 
-    async def _publish(self, decision: Decision) -> None:
-        notices, document = decision.notices, decision.document
+    async def publish(self, report: PassReport) -> None:
+        """Write the notices on Pods, for which held requests wait, and then the status. Raises ApiError."""
+        self.reporter.emit(report.service, report.events)
+        notices, document = report.notices, report.document
         if document is not None and document.new_keys:
-            self._put(decision.service, document)  # keys don't wait for a status that can't be written
+            self._put(report.service, document)  # keys don't wait for a status that can't be written
         try:
-            for pod, changes in decision.pod_annotations.items():
+            for pod, changes in report.pod_annotations.items():
                 await self.writer.annotate_pod(pod, changes)
         finally:
-            await self.reporter.report(decision.service, decision.status)
-            if decision.counted is not None:
-                self.meter.stored(key_of(decision.service), decision.status.usage, decision.counted)
+            await self.reporter.report(report.service, report.status)
+            if report.counted is not None:
+                self.meter.stored(key_of(report.service), report.status.usage, report.counted)
         if notices is None:
             return
         shared = document.addresses if document is not None else ()
-        self.probes.follow(key_of(decision.service), notices.probe, notices.gateways, shared=shared)
+        self.probes.follow(key_of(report.service), notices.probe, notices.gateways, shared=shared)
         self.activations.follow(
-            key_of(decision.service),
-            decision.status.last_activation,
+            key_of(report.service),
+            report.status.last_activation,
             notices.gateways,
             shared=shared,
             is_failing=notices.failure is not None,
             resident=notices.resident,
         )
         if document is not None:
-            self._put(decision.service, document)
+            self._put(report.service, document)
 
     def _put(self, service: Object, update: DocumentUpdate) -> None:
         self.gateways.documents(update.gateway).put(key_of(service).name, update.files, urgent=update.urgent)

@@ -10,8 +10,8 @@ from contextlib import suppress
 from noctaya_api import names
 from noctaya_api.conditions import RuntimeReason
 
-from noctaya_operator.decide.drift import stored_pod_hash, with_pod_hash
-from noctaya_operator.judge.conditions import Verdict
+from noctaya_operator.cluster.conditions import Verdict
+from noctaya_operator.cluster.drift import stored_pod_hash, with_pod_hash
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import BadRequest, Forbidden, Invalid, NotFound
 from noctaya_operator.kube.objects import Object, controlled_by, generation_of, owner_reference, uid_of

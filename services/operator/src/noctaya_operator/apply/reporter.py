@@ -12,8 +12,8 @@ from noctaya_core.activation_timeline import FIRST_BYTE, phases
 
 from noctaya_operator.apply.activation_trace import ActivationTracer
 from noctaya_operator.apply.publish import StatusWriter, same_status
+from noctaya_operator.cluster.conditions import failure_of, stored_status
 from noctaya_operator.judge.activation_record import DEVICE_PHASES, finished_activations
-from noctaya_operator.judge.conditions import failure_of, stored_status
 from noctaya_operator.kube.errors import Invalid
 from noctaya_operator.kube.events import EventRecorder
 from noctaya_operator.kube.objects import Key, Object, key_of

@@ -17,7 +17,7 @@ from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_core.cluster.quotas import exceeded_quota
 
-from noctaya_operator.decide.drift import (
+from noctaya_operator.cluster.drift import (
     drifted,
     managers,
     only_replicas,

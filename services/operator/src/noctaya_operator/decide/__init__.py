@@ -1,1 +1,1 @@
-"""From a snapshot to what a pass writes. Pure."""
+"""Chooses the remedies for a judgment, and the writes that carry them out. Pure."""

@@ -21,7 +21,9 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import ConditionType
 
+from noctaya_operator.decide.orders import Orders
 from noctaya_operator.decide.precedence import decide_starts_and_stops
+from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.judge.autoscaling_state import SILENCE
 from noctaya_operator.kube.objects import (
     Object,
@@ -30,7 +32,6 @@ from noctaya_operator.kube.objects import (
     condition_of,
     deleting,
     key_of,
-    labels_of,
     metadata_of,
     uid_of,
 )
@@ -51,7 +52,7 @@ from noctaya_operator.plan.autoscaling import (
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.turns import turn_text
 from noctaya_operator.render.autoscaling import render_triggers
-from noctaya_operator.snapshot import FrontendSnapshot, soonest
+from noctaya_operator.watched import soonest
 
 NODE_LOST: Final = "DeletionByTaintManager"
 """The reason with which Kubernetes stops the Pods of an unreachable node."""
@@ -64,20 +65,17 @@ QUIET_PERIOD: Final = 60.0
 
 
 def decide_autoscaling(
-    snapshot: FrontendSnapshot, *, hold: bool, replicas: int
+    facts: FrontendFacts, orders: Orders[FrontendPlan]
 ) -> tuple[Autoscaling, float | None]:
-    """The inputs of the ScaledObject, and the seconds after which time alone may change them.
-
-    `hold` keeps the backend at zero for its weights. `replicas` is what its Deployment asks for now.
-    """
-    plan, live = snapshot.plan, snapshot.scaled_object
-    connection = decide_connection(live, _scaler_pods(snapshot))
-    connection = replace(connection, uids=_service_uids(snapshot, replicas))
-    wanted, unfit_in = decide_starts_and_stops(snapshot, hold=hold, replicas=replicas)
-    wanted = replace(wanted, connection=connection, turn=turn_text(snapshot.turns))
-    wanted = replace(wanted, cooldown=safe_cooldown(plan, wanted, live, snapshot.now))
-    wanted, requeue_after = slow_polling(wanted, snapshot)
-    wanted, recovered_in = _with_current_certificates(wanted, snapshot, replicas)
+    """The inputs of the ScaledObject, and the seconds after which time alone may change them."""
+    plan, live = orders.plan, facts.scaled_object
+    connection = decide_connection(live, _scaler_pods(facts))
+    connection = replace(connection, uids=_service_uids(facts))
+    wanted, unfit_in = decide_starts_and_stops(facts, orders)
+    wanted = replace(wanted, connection=connection, turn=turn_text(facts.turn_orders))
+    wanted = replace(wanted, cooldown=safe_cooldown(plan, wanted, live, facts.now))
+    wanted, requeue_after = slow_polling(wanted, facts, plan)
+    wanted, recovered_in = _with_current_certificates(wanted, facts, plan)
     return wanted, soonest(requeue_after, unfit_in, recovered_in)
 
 
@@ -97,23 +95,23 @@ def decide_connection(scaled_object: Object | None, pods: Sequence[Object]) -> S
     return ScalerConnection(prefix="" if prefixed else DNS_SCHEME, lost=max(lost))
 
 
-def _service_uids(snapshot: FrontendSnapshot, replicas: int) -> dict[str, str]:
+def _service_uids(facts: FrontendFacts) -> dict[str, str]:
     """Keep the uids in the addresses, and give its Service's to a ready scaler that KEDA can't reach.
 
     Only a service at zero gets a new address: KEDA has not seen the demand, and could stop a busy replica.
     """
-    live, member = snapshot.scaled_object, snapshot.membership
+    live, member = facts.scaled_object, facts.membership
     written = (address.partition(UID_QUERY) for address in scaler_addresses(live))
     uids = {service_in(address): uid for address, _, uid in written if uid}
-    if replicas or condition_of(live, "Ready").get("status") != "False":
+    if facts.backend.desired or condition_of(live, "Ready").get("status") != "False":
         return uids
-    own = snapshot.objects.get(snapshot.plan.names.scaler_service) if snapshot.scaler_answers else None
+    own = facts.objects.get(facts.plan.names.scaler_service) if facts.scaler_answers else None
     shared = member.scaler_service if any(map(is_ready, member.scalers)) else None
     return uids | {key_of(service).name: uid_of(service) for service in (own, shared) if service}
 
 
 def _with_current_certificates(
-    wanted: Autoscaling, snapshot: FrontendSnapshot, replicas: int
+    wanted: Autoscaling, facts: FrontendFacts, plan: FrontendPlan
 ) -> tuple[Autoscaling, float | None]:
     """Change a trigger with mTLS once after each restart of its scaler, and once after each outage.
 
@@ -121,42 +119,38 @@ def _with_current_certificates(
     expired. Its polls read the renewed ones, so KEDA reports no error. See docs/decisions/0077.
     Also returns the seconds until an outage counts as over.
     """
-    live = snapshot.scaled_object
-    if live is None or not any(
-        "authenticationRef" in each for each in render_triggers(snapshot.plan, wanted)
-    ):
+    live = facts.scaled_object
+    if live is None or not any("authenticationRef" in each for each in render_triggers(plan, wanted)):
         return wanted, None
     written = max((str(each.get(RECONNECTED, "")) for each in trigger_metadata(live)), default="")
-    if replicas:
+    if facts.backend.desired:
         # An awake model needs no push, and a change could make KEDA take it for idle.
         return replace(wanted, reconnected=written), None
 
     created = metadata_of(live)["creationTimestamp"]
-    started = started_at(_scaler_pods(snapshot))
+    started = started_at(_scaler_pods(facts))
     restarted = started if started > created else ""
-    recovered, remaining = _recovery(snapshot, created)
+    recovered, remaining = _recovery(facts, created)
     return replace(wanted, reconnected=max(written, restarted, recovered)), remaining
 
 
-def _recovery(snapshot: FrontendSnapshot, created: str) -> tuple[str, float | None]:
+def _recovery(facts: FrontendFacts, created: str) -> tuple[str, float | None]:
     """Find when the last outage of autoscaling ended, or else the seconds after which to look again."""
-    autoscaling = condition_of(snapshot.service, ConditionType.AUTOSCALING_READY)
+    autoscaling = condition_of(facts.service, ConditionType.AUTOSCALING_READY)
     if autoscaling.get("status") != "True":
         return "", QUIET_PERIOD  # this pass may turn it True, which causes no further pass
     since = str(autoscaling["lastTransitionTime"])
     if _remaining(SILENCE, created, datetime.fromisoformat(since)):
         return "", None  # it has worked from the start
     # A change makes KEDA report Ready until its next poll. The wait keeps that from causing another change.
-    remaining = _remaining(QUIET_PERIOD, since, snapshot.now)
+    remaining = _remaining(QUIET_PERIOD, since, facts.now)
     return ("", remaining) if remaining else (since, None)
 
 
-def _scaler_pods(snapshot: FrontendSnapshot) -> list[Object]:
+def _scaler_pods(facts: FrontendFacts) -> list[Object]:
     """The Pods that KEDA may be connected to for this service, in any phase."""
-    plan = snapshot.plan
-    label = names.LABEL_SCALER if plan.aggregated else names.LABEL_GATEWAY
-    own = [pod for pod in snapshot.pods if labels_of(pod).get(label) == plan.names.service]
-    return [*own, *snapshot.membership.scalers]
+    label = names.LABEL_SCALER if facts.plan.aggregated else names.LABEL_GATEWAY
+    return [*facts.labelled_pods(label), *facts.membership.scalers]
 
 
 def safe_cooldown(plan: FrontendPlan, wanted: Autoscaling, live: Object | None, now: datetime) -> int:
@@ -180,19 +174,22 @@ def _identities(triggers: Iterable[Object]) -> list[object]:
     return [metadata.get("scalerAddress", metadata) for metadata in triggers]
 
 
-def slow_polling(usual: Autoscaling, snapshot: FrontendSnapshot) -> tuple[Autoscaling, float | None]:
+def slow_polling(
+    usual: Autoscaling, facts: FrontendFacts, plan: FrontendPlan
+) -> tuple[Autoscaling, float | None]:
     """The inputs with the interval that is due, and the seconds after which time alone may change it."""
-    live = snapshot.scaled_object
-    if live is None or not _may_poll_slowly(snapshot.plan, usual):
+    live = facts.scaled_object
+    if live is None or not _may_poll_slowly(plan, usual):
         return usual, None
-    started, written = started_at(snapshot.membership.scalers), _written_start(live)
+    started, written = started_at(facts.membership.scalers), _written_start(live)
     if written:
-        remaining = _seconds_until_usual(snapshot, usual)
+        remaining = _seconds_until_usual(facts, usual)
         # Only a poll clears KEDA's error, and KEDA can't apply a change without a scaler.
         failed = bool(started) and condition_of(live, "Ready").get("status") == "False"
         slow = remaining != 0 and not failed
     else:
-        remaining = _seconds_until_slow(snapshot, live, usual) if started else None
+        cooldown = min(usual.cooldown, plan.cooldown_seconds)  # a warm replica may have left early
+        remaining = _seconds_until_slow(facts, live, cooldown) if started else None
         slow = remaining == 0
     slowed = replace(usual, polling=SLOW_POLLING_SECONDS, scaler_started=started or written)
     return slowed if slow else usual, remaining or None
@@ -234,25 +231,24 @@ def _written_start(live: Object) -> str:
     return str(metadata.get(names.SCALER_METADATA_READY_SINCE, ""))
 
 
-def _seconds_until_usual(snapshot: FrontendSnapshot, usual: Autoscaling) -> float | None:
+def _seconds_until_usual(facts: FrontendFacts, usual: Autoscaling) -> float | None:
     """Time until a woken service needs its first poll. An earlier write would compete with the wake."""
-    pods = snapshot.active_pods(names.LABEL_LLMSERVICE)
+    pods = facts.active_pods(names.LABEL_LLMSERVICE)
     created = (metadata_of(pod).get("creationTimestamp") for pod in pods)
-    return min((_remaining(usual.polling, since, snapshot.now) for since in created), default=None)
+    return min((_remaining(usual.polling, since, facts.now) for since in created), default=None)
 
 
-def _seconds_until_slow(snapshot: FrontendSnapshot, live: Object, usual: Autoscaling) -> float | None:
+def _seconds_until_slow(facts: FrontendFacts, live: Object, cooldown: int) -> float | None:
     """Time until the service has been quiet for long enough; None while it is awake or KEDA fails."""
     ready, active = (condition_of(live, kind).get("status") for kind in ("Ready", "Active"))
-    if (ready, active) != ("True", "False") or snapshot.active_pods(names.LABEL_LLMSERVICE):
+    if (ready, active) != ("True", "False") or facts.active_pods(names.LABEL_LLMSERVICE):
         return None
-    autoscaling = condition_of(snapshot.service, ConditionType.AUTOSCALING_READY)
+    autoscaling = condition_of(facts.service, ConditionType.AUTOSCALING_READY)
     if autoscaling.get("status") != "True":
         return QUIET_PERIOD
-    cooldown = min(usual.cooldown, snapshot.plan.cooldown_seconds)  # a warm replica may have left early
     return max(
-        _remaining(QUIET_PERIOD, autoscaling.get("lastTransitionTime"), snapshot.now),
-        _remaining(cooldown + QUIET_PERIOD, live["status"].get("lastActiveTime"), snapshot.now),
+        _remaining(QUIET_PERIOD, autoscaling.get("lastTransitionTime"), facts.now),
+        _remaining(cooldown + QUIET_PERIOD, live["status"].get("lastActiveTime"), facts.now),
     )
 
 

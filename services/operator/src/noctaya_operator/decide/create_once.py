@@ -9,16 +9,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Any
 
 from noctaya_api import names
 from noctaya_api.quantity import parse_quantity
 from noctaya_core.cluster.deletion import BEING_RECREATED
 
-from noctaya_operator.decide.common_metadata import metadata_changes
+from noctaya_operator.intent.common_metadata import metadata_changes
 from noctaya_operator.kube.objects import Object, annotations_of, deleting
 from noctaya_operator.kube.resources import JOBS, PVCS, SECRETS
 from noctaya_operator.ownership import check_ownership, control_patch, merge_patch
+from noctaya_operator.plan.cache import size_of
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.error import BeingRecreated, PlanError
 from noctaya_operator.plan.hashes import DATA_PREFIX
@@ -30,7 +30,7 @@ from noctaya_operator.render.order import Rendered
 _HASH = names.ANNOTATION_CREATE_ONCE_HASH
 
 
-def judge(
+def adoption_patch(
     plan: ServicePlan,
     rendered: Rendered,
     *,
@@ -129,11 +129,6 @@ def claim_conflicts(
         yield f"{difference}, and its storage class {has or 'none'} does not allow expansion"
     elif (live.get("status") or {}).get("phase") != "Bound":
         yield f"{difference}, and it can't grow before it is bound to a volume"
-
-
-def size_of(claim: Object) -> Any:
-    """Read the size that a claim asks for."""
-    return (((claim.get("spec") or {}).get("resources") or {}).get("requests") or {}).get("storage", 0)
 
 
 def _brings(plan: ServicePlan, job: Object) -> bool:

@@ -9,37 +9,17 @@ import math
 from typing import Final
 
 from noctaya_api import names
-from noctaya_core.standby.problems import LOCKS_VOLUME
 
-from noctaya_operator.judge.engine_failure import failed_to_start
+from noctaya_operator.cluster.crashes import failed_to_start
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, time_of
 from noctaya_operator.kube.pods import INIT, MAIN, active, container_statuses, is_ready, node_of, state_of
-from noctaya_operator.plan.accelerators import HOST_MOUNTS
 from noctaya_operator.render.backend import BEFORE_START
-from noctaya_operator.render.pod_parts import CACHE_VOLUME
+from noctaya_operator.render.metadata import MARKS, SAFE_VOLUMES
 
-MARKS: Final = {
-    "karpenter.sh/do-not-disrupt": "true",
-    "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
-}
-SAFE_VOLUMES: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
-"""The Cluster Autoscaler evicts no Pod with a host path that this annotation does not name."""
-ANNOTATIONS: Final = (*MARKS, SAFE_VOLUMES, names.ANNOTATION_PROTECTED_BY)
 NEVER: Final = -math.inf
 """The end of the work of an idle Pod. Work whose end is not known yet ends at `math.inf`."""
 
-_OWN_VOLUMES: Final = {
-    CACHE_VOLUME,
-    LOCKS_VOLUME,
-    *(name for paths in HOST_MOUNTS.values() for name in paths),
-}
 _STARTING: Final = {None, "ContainerCreating", "PodInitializing"}
-
-
-def own_host_paths(spec: Object) -> list[str]:
-    """Name the host paths that the operator gave a Pod. Nothing in them is lost by an eviction."""
-    volumes = (entry for entry in spec.get("volumes") or () if isinstance(entry, dict))
-    return [entry["name"] for entry in volumes if "hostPath" in entry and entry.get("name") in _OWN_VOLUMES]
 
 
 def works_until(pod: Object, deployment: Object | None, *, requests_until: float) -> float:

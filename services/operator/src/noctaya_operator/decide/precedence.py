@@ -6,12 +6,9 @@ after a cooldown without demand. The operator changes that only through the Scal
 
 A single Pod is also stopped in these ways, after which its Deployment makes another:
 
-    rollout.py          an edit replaces it, and it stops first if its successor needs its capacity
-    update/pods.py      its revision was rolled back, or edited away, before it had served
-    lost_node.py        its node is lost, and another node suits it
-    failing.py          it answers only with errors, while another replica works
+    rollout.py          an edit replaces it, or its revision was given up before it had served
+    replacements.py     its node is lost, it answers only with errors, or HAMi's webhook has missed it
     repair/effects.py   it failed to start, and its weights, its kernels or its node have been replaced since
-    missed_webhook.py   HAMi's webhook has missed it, so it would never get a node
 
 On standby the Pod stays, and its supervisor puts the engine to sleep and wakes it.
 """
@@ -24,13 +21,19 @@ from typing import Final, TypedDict
 from noctaya_api import names
 from noctaya_core.scaling.keep_warm import warm_stay
 
-from noctaya_operator.decide.turns.contenders import changed_at
-from noctaya_operator.judge.autoscaling_state import paused_above_zero
-from noctaya_operator.judge.engine_failure import failed_to_start
-from noctaya_operator.kube.objects import Object, condition_holds, condition_of, time_of
+from noctaya_operator.cluster.crashes import failed_to_start
+from noctaya_operator.decide.orders import Orders
+from noctaya_operator.facts.facts import FrontendFacts
+from noctaya_operator.kube.objects import Object, changed_at, condition_holds, condition_of, time_of
 from noctaya_operator.kube.pods import container_status, is_ready, state_of
-from noctaya_operator.plan.autoscaling import SAFE_COOLDOWN, Autoscaling, last_active, usual_autoscaling
-from noctaya_operator.snapshot import FrontendSnapshot
+from noctaya_operator.plan.autoscaling import (
+    SAFE_COOLDOWN,
+    Autoscaling,
+    last_active,
+    paused_above_zero,
+    usual_autoscaling,
+)
+from noctaya_operator.plan.frontend import FrontendPlan
 
 WATCHED_POLLING_SECONDS: Final = 1
 """The polling interval while a turn or a trial depends on KEDA to find a service idle."""
@@ -50,12 +53,14 @@ class _Order(TypedDict, total=False):
 
 
 def _precedence(
-    snapshot: FrontendSnapshot, usual: Autoscaling, *, lacks_weights: bool, replicas: int, is_unfit: bool
+    facts: FrontendFacts, orders: Orders[FrontendPlan], usual: Autoscaling, *, is_unfit: bool
 ) -> list[tuple[bool, _Order]]:
     """List each case with its order. If two cases hold and decide the same setting, the upper one wins."""
-    plan = snapshot.plan
-    turns = snapshot.turns
+    plan = orders.plan
+    turns = facts.turn_orders
     soon = WATCHED_POLLING_SECONDS
+    stays_long = plan.engine.supervised or bool(warm_stay(plan.scaling))
+    fails_on_standby = plan.engine.supervised and any(map(failed_to_start, facts.backend_pods))
 
     def stop_after(seconds: int) -> _Order:
         # Two polls outlast a change of the ScaledObject; see `safe_cooldown`.
@@ -64,23 +69,23 @@ def _precedence(
 
     return [
         # A user has paused KEDA above zero. Our pause would take that annotation over, and then remove it.
-        (paused_above_zero(snapshot.scaled_object or {}), _Order(paused_at=None)),
+        (paused_above_zero(facts.scaled_object or {}), _Order(paused_at=None)),
         # The weights are not there yet, and an engine would hold its accelerator while it waits for them.
-        (lacks_weights, _hold_at(0)),
+        (orders.held, _hold_at(0)),
         # Its owner keeps the model asleep, with `noctaya sleep` or a schedule.
         (plan.override.asleep, _hold_at(0)),
         # It has drained for another workload's turn or for `noctaya stop`, or its capacity is reserved.
         (turns.paused_at is not None, _hold_at(turns.paused_at)),
         # `Verify` tries a revision without a request. A minimum is no demand, so no cooldown follows.
-        (snapshot.trial.starts, _Order(min_replicas=1)),
+        (orders.trial.starts, _Order(min_replicas=1)),
         # `scaling.min` or a pin asks for a replica, which KEDA would not start while the scaler is down.
-        (plan.min_replicas > 0 and replicas == 0, _Order(force_activation=True)),
+        (plan.min_replicas > 0 and not facts.backend.desired, _Order(force_activation=True)),
         # Standby and `keepWarm` begin when a pin ends, so KEDA must count the pin as activity.
-        (plan.override.keep is not None and _stays_long(snapshot), _Order(force_activation=True)),
+        (plan.override.keep is not None and stays_long, _Order(force_activation=True)),
         # The trial is over, and the cooldown of an earlier request must not keep its replica.
-        (snapshot.trial.ends, _Order(polling=soon, cooldown=min(usual.cooldown, SAFE_COOLDOWN))),
+        (orders.trial.ends, _Order(polling=soon, cooldown=min(usual.cooldown, SAFE_COOLDOWN))),
         # An engine that fails gets no standby, since each attempt takes the device from models that work.
-        (_fails_on_standby(snapshot), stop_after(plan.stabilization_seconds)),
+        (fails_on_standby, stop_after(plan.stabilization_seconds)),
         # A replica that doesn't work is not worth keeping warm.
         (is_unfit, stop_after(plan.cooldown_seconds)),
         # A turn waits for the model to be idle, and only KEDA can tell, because its gateways don't answer us.
@@ -91,12 +96,12 @@ def _precedence(
 
 
 def decide_starts_and_stops(
-    snapshot: FrontendSnapshot, *, hold: bool, replicas: int
+    facts: FrontendFacts, orders: Orders[FrontendPlan]
 ) -> tuple[Autoscaling, float | None]:
     """Apply the list to the usual settings. Also return the seconds after which time alone changes them."""
-    usual = usual_autoscaling(snapshot.plan)
-    unfit_in = _seconds_until_unfit(snapshot, replicas) if warm_stay(snapshot.plan.scaling) else None
-    cases = _precedence(snapshot, usual, lacks_weights=hold, replicas=replicas, is_unfit=unfit_in == 0)
+    usual = usual_autoscaling(orders.plan)
+    unfit_in = _seconds_until_unfit(facts, orders.plan) if warm_stay(facts.plan.scaling) else None
+    cases = _precedence(facts, orders, usual, is_unfit=unfit_in == 0)
     decided = _Order()
     for holds, order in cases:
         if holds:
@@ -109,40 +114,31 @@ def _hold_at(replicas: int | None) -> _Order:
     return _Order(paused_at=replicas, force_activation=False)
 
 
-def _stays_long(snapshot: FrontendSnapshot) -> bool:
-    return snapshot.plan.engine.supervised or bool(warm_stay(snapshot.plan.scaling))
-
-
-def _fails_on_standby(snapshot: FrontendSnapshot) -> bool:
-    return snapshot.plan.engine.supervised and any(map(failed_to_start, snapshot.backend_pods))
-
-
-def _seconds_until_unfit(snapshot: FrontendSnapshot, replicas: int) -> float | None:
+def _seconds_until_unfit(facts: FrontendFacts, plan: FrontendPlan) -> float | None:
     """Time until a service without demand or a working replica is no longer kept warm; None for any other."""
-    pods = snapshot.backend_pods
-    live = snapshot.scaled_object
+    pods = facts.backend_pods
+    live = facts.scaled_object
     # KEDA also finds no demand when it can't ask the scaler.
     maybe_asked = condition_holds(live, "Active") or condition_of(live, "Ready").get("status") == "False"
-    if not replicas or maybe_asked or any(map(is_ready, pods)):
+    if not facts.backend.desired or maybe_asked or any(map(is_ready, pods)):
         return None
     if not pods:
-        backend = snapshot.objects.get(snapshot.plan.names.backend)
-        return 0.0 if condition_holds(backend, "ReplicaFailure") else None
+        return 0.0 if condition_holds(facts.deployment, "ReplicaFailure") else None
     # A resident on standby is not ready.
-    if snapshot.plan.engine.supervised and any(pod["status"].get("phase") == "Running" for pod in pods):
+    if plan.engine.supervised and any(pod["status"].get("phase") == "Running" for pod in pods):
         return None
-    until = max(changed_at(pod, "Ready") + _unready_grace(pod, snapshot) for pod in pods)
-    return max(0.0, until - snapshot.now.timestamp())
+    until = max(changed_at(pod, "Ready") + _unready_grace(pod, facts) for pod in pods)
+    return max(0.0, until - facts.now.timestamp())
 
 
-def _unready_grace(pod: Object, snapshot: FrontendSnapshot) -> float:
+def _unready_grace(pod: Object, facts: FrontendFacts) -> float:
     """Compute for how many seconds a replica is still kept warm while it is not ready.
 
     An engine that has run since the last request has neither failed nor been replaced. It still loads, or its
     probes time out on a busy node, so it gets as long as a start may take.
     """
     running = state_of(container_status(pod, names.CONTAINER_SERVING), "running") or {}
-    started, asked = time_of(running.get("startedAt")), last_active(snapshot.scaled_object)
+    started, asked = time_of(running.get("startedAt")), last_active(facts.scaled_object)
     if started is None or asked is None or started > asked:
         return UNREADY_GRACE
-    return max(UNREADY_GRACE, snapshot.plan.scaling.activation_timeout.seconds)
+    return max(UNREADY_GRACE, facts.plan.scaling.activation_timeout.seconds)

@@ -13,7 +13,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
 
-from noctaya_operator.decide.drift import managers, owned_fields
+from noctaya_operator.cluster.drift import managers, owned_fields
 from noctaya_operator.decide.writes import Verb, Write
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of, owner_reference
 from noctaya_operator.kube.pods import finished

@@ -13,6 +13,7 @@ from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.weights import WeightsFacts, conflicts_to_replace, reads_planned_weights
 from noctaya_operator.decide.writes import Verb, Write, delete_if_ours, owned
+from noctaya_operator.facts.facts import Facts
 from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.download import JobState, failure_message, job_state, last_report
@@ -23,7 +24,7 @@ from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.order import customized
 from noctaya_operator.render.prewarm import render_check_job
-from noctaya_operator.snapshot import Snapshot, pods_of
+from noctaya_operator.watched import pods_of
 
 _STEP = StepReason.APPLY_CACHE_PVC
 
@@ -37,30 +38,29 @@ class SourceCheck:
     writes: tuple[Write, ...] = ()
 
 
-def check_source(snapshot: Snapshot, facts: WeightsFacts) -> SourceCheck:
+def check_source(facts: Facts, plan: ServicePlan, weights: WeightsFacts) -> SourceCheck:
     """Start, await or remove the check. Raises PlanError if a new claim could not be filled."""
-    plan = snapshot.plan
     ref = plan.names.source_check_job
-    download = _download(plan) if _would_lose_weights(plan, facts) else None
+    download = _download(plan) if _would_lose_weights(plan, weights) else None
     if download is None:
-        removal = delete_if_ours([Obsolete(ref, _STEP)], snapshot.service, snapshot.objects)
+        removal = delete_if_ours([Obsolete(ref, _STEP)], facts.service, facts.objects)
         return SourceCheck(pending=False, writes=tuple(removal))
-    _check_storage_class(snapshot)
+    _check_storage_class(facts)
     wanted = customized(render_check_job(plan, download), plan.defaults, plan.pod_templates)
-    wanted = owned(with_common_metadata(wanted, plan.service.spec.common_metadata), snapshot.service)
-    job = snapshot.objects.get(ref)
+    wanted = owned(with_common_metadata(wanted, plan.service.spec.common_metadata), facts.service)
+    job = facts.objects.get(ref)
     if job is None:
-        if facts.busy and facts.serving and reads_planned_weights(plan, facts.backend):
+        if weights.busy and weights.serving and reads_planned_weights(plan, weights.backend):
             # The claim stays while a replica runs. Until then, an outage of the source must not matter.
             return SourceCheck(pending=False)
         return SourceCheck(pending=True, writes=(Write(Verb.CREATE, ref, _STEP, wanted),))
     if deleting(job):
         return SourceCheck(pending=True)
-    check_ownership(job, snapshot.service, ref=ref)
-    if _hash(job) != _hash(wanted) or not controlled_by(job, snapshot.service):
+    check_ownership(job, facts.service, ref=ref)
+    if _hash(job) != _hash(wanted) or not controlled_by(job, facts.service):
         return SourceCheck(pending=True, writes=(Write(Verb.DELETE, ref, _STEP, job),))
     if job_state(job) is JobState.FAILED:
-        report = last_report(pods_of(job, snapshot.pods))
+        report = last_report(pods_of(job, facts.pods))
         cause = report.message if report else failure_message(job)
         raise _refusal(
             plan,
@@ -70,12 +70,12 @@ def check_source(snapshot: Snapshot, facts: WeightsFacts) -> SourceCheck:
     return SourceCheck(pending=job_state(job) is not JobState.COMPLETE)
 
 
-def _would_lose_weights(plan: ServicePlan, facts: WeightsFacts) -> bool:
+def _would_lose_weights(plan: ServicePlan, weights: WeightsFacts) -> bool:
     """Tell whether a claim that has a usable volume is about to be replaced."""
-    if facts.claim is None or deleting(facts.claim) or facts.stranded:
+    if weights.claim is None or deleting(weights.claim) or weights.stranded:
         return False
-    is_bound = (facts.claim.get("status") or {}).get("phase") == "Bound"
-    return is_bound and bool(conflicts_to_replace(plan, facts))
+    is_bound = (weights.claim.get("status") or {}).get("phase") == "Bound"
+    return is_bound and bool(conflicts_to_replace(plan, weights))
 
 
 def _download(plan: ServicePlan) -> Prewarm | None:
@@ -85,12 +85,12 @@ def _download(plan: ServicePlan) -> Prewarm | None:
     return plan_prewarm(plan.service, plan.source, plan.serving, way=Way.DOWNLOAD, precedent=NO_PRECEDENT)
 
 
-def _check_storage_class(snapshot: Snapshot) -> None:
-    name = snapshot.plan.service.spec.cache.storage_class_name
+def _check_storage_class(facts: Facts) -> None:
+    name = facts.plan.service.spec.cache.storage_class_name
     # Volumes that were made by hand may have a class without a StorageClass.
-    present = snapshot.objects[snapshot.plan.names.cache_claim]["spec"].get("storageClassName")
-    if name and snapshot.storage_classes is not None and name not in {present, *snapshot.storage_classes}:
-        raise _refusal(snapshot.plan, f"there is no StorageClass {name}. Correct cache.storageClassName")
+    present = facts.objects[facts.plan.names.cache_claim]["spec"].get("storageClassName")
+    if name and facts.storage_classes is not None and name not in {present, *facts.storage_classes}:
+        raise _refusal(facts.plan, f"there is no StorageClass {name}. Correct cache.storageClassName")
 
 
 def _refusal(plan: ServicePlan, why: str) -> PlanError:

@@ -10,112 +10,98 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from datetime import datetime
-from typing import Final, TypeVar
+from typing import Final
 
 from noctaya_api import names
-from noctaya_api.conditions import StepReason
 from noctaya_core.gateway_environment import document_settings
-from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.decide.rollout import TERMINATION_TIMEOUT
+from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.kube.objects import Object, labels_of, metadata_of
 from noctaya_operator.kube.pods import finished, is_ready
-from noctaya_operator.plan.error import PlanError
+from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, shards
 from noctaya_operator.render.backend import surges
 from noctaya_operator.render.standby import has_standby_label
-from noctaya_operator.snapshot import FrontendSnapshot, Snapshot
+from noctaya_operator.watched import Watched
 
 RECHECK: Final = 5.0
 (_PORT_FIELD,) = document_settings({names.ENV_STANDBY_PORT: ""})
 
-S = TypeVar("S", bound=FrontendSnapshot)
+
+def is_supervised(facts: FrontendFacts, *, wanted: bool) -> bool:
+    """Tell whether the gateways talk to a supervisor: if that is `wanted`, or while one may run."""
+    present = (facts.deployment or {}, *_pods(facts, names.LABEL_RUNTIME))
+    return wanted or any(map(has_standby_label, present)) or _awaits_plain_engine(facts)
 
 
-def check_pod_security(snapshot: Snapshot) -> None:
-    """Raises PlanError if the namespace would refuse a supervised Pod, which may replace a working one."""
-    if problem := pod_security_problem(snapshot.plan.names.namespace, snapshot.namespace_labels):
-        raise PlanError(StepReason.STANDBY, f"{problem.field}: {problem.message}")
-
-
-def with_supervision(snapshot: S, *, wanted: bool) -> S:
-    """The snapshot whose gateways talk to a supervisor: if that is `wanted`, or while one may run."""
-    plan = snapshot.plan
-    backend = snapshot.objects.get(plan.names.backend, {})
-    supervised = wanted or any(map(has_standby_label, (backend, *_pods(snapshot, names.LABEL_RUNTIME))))
-    supervised = supervised or _awaits_plain_engine(snapshot)
-    if supervised == plan.engine.supervised:
-        return snapshot
-    return replace(snapshot, plan=replace(plan, engine=replace(plan.engine, supervised=supervised)))
-
-
-def _awaits_plain_engine(snapshot: FrontendSnapshot) -> bool:
+def _awaits_plain_engine(facts: FrontendFacts) -> bool:
     """Whether the service's own gateways ask supervisors, and the replica without one is not ready yet.
 
     They hold requests for it. Replaced now, they would refuse those if it loads for longer than they drain.
     """
-    objects, own = snapshot.objects, snapshot.plan.names
+    objects, own = facts.objects, facts.plan.names
     if not has_standby_label(objects.get(own.gateway, {})):
         return False
     replicas = (objects.get(own.backend, {}).get("spec") or {}).get("replicas")
-    return bool(replicas) and not any(map(is_ready, _pods(snapshot, names.LABEL_RUNTIME)))
+    return bool(replicas) and not any(map(is_ready, _pods(facts, names.LABEL_RUNTIME)))
 
 
-def turning_on(snapshot: FrontendSnapshot) -> bool:
+def turning_on(watched: Watched, plan: FrontendPlan) -> bool:
     """Whether the plan has a supervisor and the existing Deployment has none."""
-    backend = snapshot.objects.get(snapshot.plan.names.backend)
-    return snapshot.plan.engine.supervised and backend is not None and not has_standby_label(backend)
+    backend = watched.deployment
+    return plan.engine.supervised and backend is not None and not has_standby_label(backend)
 
 
-def backend_waits(snapshot: Snapshot) -> bool:
+def backend_waits(facts: Facts, plan: ServicePlan) -> bool:
     """Whether the backend has to stay without a supervisor, because a gateway would not ask it."""
-    if snapshot.plan.serving.standby is None or not turning_on(snapshot):
+    if plan.serving.standby is None or not turning_on(facts, plan):
         return False
-    plan, member = snapshot.plan, snapshot.membership
-    own = _pods(snapshot, names.LABEL_GATEWAY)
-    if (deployment := snapshot.objects.get(plan.names.gateway)) is not None:
+    member = facts.membership
+    own = _pods(facts, names.LABEL_GATEWAY)
+    if (deployment := facts.objects.get(plan.names.gateway)) is not None:
         own.append(deployment)
     document = member.written.get(shards.DOCUMENT)
     shared_ask = document is None or (_PORT_FIELD in json.loads(document) and member.delivered)
     return not (shared_ask and all(map(has_standby_label, own)))
 
 
-def without_overlap(rendered: Rendered, snapshot: Snapshot) -> Rendered:
-    """The object; or, during a switch, a backend that makes its new Pod only when the old one has ended.
+def without_overlap(rendered: Rendered, facts: Facts) -> Rendered:
+    """Let the backend make its new Pod only when the old one has ended, if standby is being switched.
 
     A rolling update does not wait for a terminating Pod, a shared device has room for both, and the engine
     without a supervisor takes no lock. Outside a switch, `Recreate` would wait for a lost node for good.
     """
-    plan = snapshot.plan
-    if rendered.ref != plan.names.backend or surges(rendered.object):
+    if surges(rendered.object):
         return rendered
-    present = filter(None, (snapshot.objects.get(rendered.ref), *_pods(snapshot, names.LABEL_RUNTIME)))
+    present = filter(None, (facts.objects.get(rendered.ref), *_pods(facts, names.LABEL_RUNTIME)))
     if all(has_standby_label(each) == has_standby_label(rendered.object) for each in present):
         return rendered
     spec = rendered.object["spec"] | {"strategy": {"type": "Recreate"}}
     return replace(rendered, object=rendered.object | {"spec": spec})
 
 
-def switch_notes(snapshot: Snapshot) -> tuple[str, ...]:
+def switch_notes(facts: Facts, plan: ServicePlan) -> tuple[str, ...]:
     """For the status, while the engine runs without the standby that its spec asks for."""
     waits = "standby is not on yet: the engine changes when every gateway Pod has the new settings"
-    return (waits,) if backend_waits(snapshot) else ()
+    return (waits,) if backend_waits(facts, plan) else ()
 
 
-def switch_recheck(snapshot: Snapshot) -> float | None:
+def switch_recheck(facts: Facts, plan: ServicePlan) -> float | None:
     """Seconds until the next look at a switch in progress, which time alone may complete."""
-    turning_off = snapshot.plan.engine.supervised and snapshot.plan.serving.standby is None
-    plain_pod_left = snapshot.plan.engine.supervised and not all(
-        map(has_standby_label, _pods(snapshot, names.LABEL_RUNTIME))
+    turning_off = plan.engine.supervised and plan.serving.standby is None
+    plain_pod_left = plan.engine.supervised and not all(
+        map(has_standby_label, _pods(facts, names.LABEL_RUNTIME))
     )
-    return RECHECK if turning_off or plain_pod_left or backend_waits(snapshot) else None
+    return RECHECK if turning_off or plain_pod_left or backend_waits(facts, plan) else None
 
 
-def _pods(snapshot: FrontendSnapshot, label: str) -> list[Object]:
+def _pods(facts: FrontendFacts, label: str) -> list[Object]:
     """The Pods with this label that may still run. One on a lost node stays terminating for good."""
 
     def overdue(pod: Object) -> bool:
         end = metadata_of(pod).get("deletionTimestamp")
-        return end is not None and datetime.fromisoformat(end) + TERMINATION_TIMEOUT <= snapshot.now
+        return end is not None and datetime.fromisoformat(end) + TERMINATION_TIMEOUT <= facts.now
 
-    return [pod for pod in snapshot.pods if label in labels_of(pod) and not (finished(pod) or overdue(pod))]
+    return [pod for pod in facts.pods if label in labels_of(pod) and not (finished(pod) or overdue(pod))]

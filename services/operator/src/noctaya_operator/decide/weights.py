@@ -15,15 +15,26 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason
+from noctaya_api.v1alpha1.llmservice_repair import RepairStatus
 from noctaya_core.cluster.deletion import BEING_RECREATED
 
+from noctaya_operator.cluster.drift import pod_hash, pulls_hash, stored_pod_hash, template_sources
+from noctaya_operator.cluster.symptoms import BackendState, pod_symptom
 from noctaya_operator.decide.create_once import claim_conflicts, job_conflict
-from noctaya_operator.decide.drift import pod_hash, pulls_hash, stored_pod_hash, template_sources
 from noctaya_operator.decide.writes import Verb, Write
-from noctaya_operator.judge.diagnose import BackendState, diagnose_pod
-from noctaya_operator.judge.pod_wait import created_at
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.intent.consent import REPLACED, claim_hash, job_hash, replaced_hashes, stored_hash
+from noctaya_operator.intent.repair import is_downloading
 from noctaya_operator.judge.prewarm import has_left_out_files, prewarm_status
-from noctaya_operator.kube.objects import Object, annotations_of, deleting, metadata_of, time_of
+from noctaya_operator.kube.objects import (
+    Object,
+    annotations_of,
+    created_at,
+    deleting,
+    metadata_of,
+    time_of,
+    uid_of,
+)
 from noctaya_operator.kube.pods import node_of, template_of
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.chosen_files import LEFT_OUT, kept_by, lacks_files
@@ -44,13 +55,14 @@ from noctaya_operator.render.backend import render_claim
 from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.pod_templates import with_pod_templates
 from noctaya_operator.render.prewarm import as_first_reserved, render_prewarm_job
-from noctaya_operator.snapshot import Snapshot, pods_of
+from noctaya_operator.watched import pods_of
 
 MIN_RETRY_DELAY: Final = 30.0
 MAX_RETRY_DELAY: Final = 3600.0
 """Seconds between two Jobs, at least and at most."""
 OWNER_DELAY: Final = 5.0
 """Seconds in which whoever deletes the claim may delete the Job too, and so ask for the newest commit."""
+MAX_REMEMBERED: Final = 16
 
 
 class State(StrEnum):
@@ -76,6 +88,16 @@ class Backend(StrEnum):
     """It stays at no replicas, and keeps its Deployment."""
     FREE = "Free"
     """It starts on demand, and is as planned."""
+
+    @property
+    def held(self) -> bool:
+        """Whether it is kept at no replicas."""
+        return self in {Backend.HELD, Backend.PARKED}
+
+    @property
+    def kept(self) -> bool:
+        """Whether it keeps its Deployment."""
+        return self in {Backend.KEPT, Backend.PARKED}
 
 
 _BACKEND_BY_STATE: Final[Mapping[State, tuple[Backend, Backend]]] = {
@@ -142,24 +164,35 @@ class WeightsDecision:
     retry_after: float | None = None
     """Seconds until a download that failed is tried again; None when none is."""
 
-    @property
-    def held(self) -> bool:
-        """Whether the backend is kept at no replicas."""
-        return self.backend in {Backend.HELD, Backend.PARKED}
 
-    @property
-    def kept(self) -> bool:
-        """Whether the backend keeps its Deployment."""
-        return self.backend in {Backend.KEPT, Backend.PARKED}
+def weights_facts(facts: Facts, repair: RepairStatus | None = None) -> WeightsFacts:
+    """Pick the facts about the weights. The download that a `repair` repeats counts as lost."""
+    backend = facts.backend
+    job = facts.objects.get(facts.plan.names.prewarm_job)
+    is_repeated = repair and facts.job and is_downloading(repair) and repair.job == uid_of(facts.job)
+    return WeightsFacts(
+        job=job,
+        pods=pods_of(job, facts.pods),
+        claim=backend.claim,
+        backend=backend.deployment,
+        serving=backend.serving,
+        busy=backend.present or backend.desired > 0,
+        growing=facts.growing_classes,
+        lost=facts.cache.node_lost or bool(is_repeated),
+        awaits_owner=owner_delay(facts) is not None,
+        stranded=bool(facts.cache.stranded),
+        replicas=backend.pods,
+        denied=bool(facts.job_denial),
+    )
 
 
-def awaiting_check(plan: ServicePlan, facts: WeightsFacts) -> WeightsDecision:
+def awaiting_check(plan: ServicePlan, weights: WeightsFacts) -> WeightsDecision:
     """Leave claim, download and engine as they are, so that the model still wakes if the check fails."""
     claim = plan.names.cache_claim
     note = f"{claim} is replaced once {plan.names.source_check_job} has found the source readable"
     return WeightsDecision(
         state=State.MISSING,
-        backend=Backend.KEPT if facts.busy else Backend.PARKED,
+        backend=Backend.KEPT if weights.busy else Backend.PARKED,
         replaced=(
             Replacement(ref=plan.names.prewarm_job, waits=True),
             Replacement(ref=claim, waits=True, note=note),
@@ -167,13 +200,13 @@ def awaiting_check(plan: ServicePlan, facts: WeightsFacts) -> WeightsDecision:
     )
 
 
-def decide_weights(plan: ServicePlan, facts: WeightsFacts, *, now: datetime) -> WeightsDecision:
+def decide_weights(plan: ServicePlan, weights: WeightsFacts, *, now: datetime) -> WeightsDecision:
     """The state of the weights, and the objects to replace."""
-    retry = _retry_after(plan, facts.job, now=now)
-    claim = tuple(_claim_replaced(plan, facts))
-    claim_goes = bool(claim) and deleting(facts.claim or {})
-    restart = is_cache_lost(plan, facts) or retry == 0 or any(not entry.waits for entry in claim)
-    replaced, job, prewarm = claim, facts.job, plan.prewarm
+    retry = _retry_after(plan, weights.job, now=now)
+    claim = tuple(_claim_replaced(plan, weights))
+    claim_goes = bool(claim) and deleting(weights.claim or {})
+    restart = is_cache_lost(plan, weights) or retry == 0 or any(not entry.waits for entry in claim)
+    replaced, job, prewarm = claim, weights.job, plan.prewarm
     if prewarm and not job and claim_goes:
         # A new Job's Pod could not be scheduled before the new claim is there.
         replaced = (Replacement(ref=plan.names.prewarm_job, waits=True), *claim)
@@ -184,44 +217,44 @@ def decide_weights(plan: ServicePlan, facts: WeightsFacts, *, now: datetime) -> 
         and (
             restart
             or deleting(job)
-            or was_evicted(job, facts.pods)
-            or _outdated(plan, prewarm, job, facts)
+            or was_evicted(job, weights.pods)
+            or _outdated(plan, prewarm, job, weights)
             or _lacks_files(plan, prewarm, job)
-            or _pin_is_gone(job, facts)
-            or _report_is_lost(plan, job, facts)
+            or _pin_is_gone(job, weights)
+            or _report_is_lost(plan, job, weights)
         )
     ):
         replaced = (Replacement(ref=plan.names.prewarm_job, waits=deleting(job)), *claim)
-    state = State.MISSING if replaced else _state(plan, facts.job)
-    backend = _BACKEND_BY_STATE[state][facts.serving > 0]
-    if backend is Backend.KEPT and reads_planned_weights(plan, facts.backend):
+    state = State.MISSING if replaced else _state(plan, weights.job)
+    backend = _BACKEND_BY_STATE[state][weights.serving > 0]
+    if backend is Backend.KEPT and reads_planned_weights(plan, weights.backend):
         backend = Backend.FREE
     return WeightsDecision(
         state=state, backend=backend, replaced=replaced, retry_after=None if replaced else retry
     )
 
 
-def is_cache_lost(plan: ServicePlan, facts: WeightsFacts) -> bool:
+def is_cache_lost(plan: ServicePlan, weights: WeightsFacts) -> bool:
     """Tell whether the Job has to go now, because the volume or the node that it has filled is lost."""
     cache = plan.service.spec.cache
-    if facts.lost or (facts.stranded and cache.replace_stranded):
+    if weights.lost or (weights.stranded and cache.replace_stranded):
         return True
-    if facts.awaits_owner or plan.cache is None or plan.cache.access_mode is None:
+    if weights.awaits_owner or plan.cache is None or plan.cache.access_mode is None:
         return False
-    if deleting(facts.claim or {}):
+    if deleting(weights.claim or {}):
         # Even a finished Pod keeps its claim. Kubernetes itself removes the Pods of a node that has left.
-        return bool(facts.pods) and (plan.consent.new_claim or cache.replace)
+        return bool(weights.pods) and (plan.consent.new_claim or cache.replace)
     # A download may rent a node, so a cache that was lost with its node is filled on demand.
-    is_wanted = facts.busy or not cache.replace_stranded
-    return is_wanted and claim_lost_at(facts.claim, facts.job) is not None
+    is_wanted = weights.busy or not cache.replace_stranded
+    return is_wanted and claim_lost_at(weights.claim, weights.job) is not None
 
 
-def owner_delay(snapshot: Snapshot) -> float | None:
+def owner_delay(facts: Facts) -> float | None:
     """Count what is left of `OWNER_DELAY`. Only an update policy keeps the commit, so only it has to wait."""
-    lost = claim_lost_at(snapshot.objects.get(snapshot.plan.names.cache_claim), snapshot.job)
-    if snapshot.update is None or lost is None:
+    lost = claim_lost_at(facts.objects.get(facts.plan.names.cache_claim), facts.job)
+    if facts.update is None or lost is None:
         return None
-    left = OWNER_DELAY - (snapshot.now - lost).total_seconds()
+    left = OWNER_DELAY - (facts.now - lost).total_seconds()
     return left if left > 0 else None
 
 
@@ -260,64 +293,66 @@ def reads_planned_weights(plan: ServicePlan, backend: Object | None) -> bool:
     return mentions(pod, plan.prewarm.target) and mentions(pod, plan.prewarm.revision)
 
 
-def _pin_is_gone(job: Object, facts: WeightsFacts) -> bool:
+def _pin_is_gone(job: Object, weights: WeightsFacts) -> bool:
     """Tell whether the source has lost the Job's revision. A new pin would restart a replica that serves."""
     done = completion_time(job)
-    if done is None or facts.serving:
+    if done is None or weights.serving:
         return False
-    later = [pod for pod in facts.replicas if created_at(pod, done) >= done]
+    later = [pod for pod in weights.replicas if created_at(pod, done) >= done]
     return any((report := last_report([pod])) and report.reason == REVISION_GONE for pod in later)
 
 
-def _report_is_lost(plan: ServicePlan, job: Object, facts: WeightsFacts) -> bool:
+def _report_is_lost(plan: ServicePlan, job: Object, weights: WeightsFacts) -> bool:
     """Tell whether the Pod that found the revision went before it was read, as with a removed node."""
-    return only_resolves(job) and not facts.pods and _state(plan, job) is State.UNNAMED
+    return only_resolves(job) and not weights.pods and _state(plan, job) is State.UNNAMED
 
 
-def unused_claim(snapshot: Snapshot, backend: BackendState, state: State) -> Iterator[Obsolete]:
+def unused_claim(facts: Facts, backend: BackendState, state: State) -> Iterator[Obsolete]:
     """Yield the claim that PerReplica has left behind, if `cache.replace` allows it and no Pod needs it."""
     if state is not State.THERE or not backend.ready:
         return  # only a replica that serves shows that the new weights can be had
-    plan, cache = snapshot.plan, snapshot.plan.service.spec.cache
+    plan, cache = facts.plan, facts.plan.service.spec.cache
     if plan.replicas_download and plan.consent.new_claim and not cache.retain and not backend.may_use_claim:
         yield Obsolete(plan.names.cache_claim, StepReason.APPLY_CACHE_PVC)
 
 
-def _claim_replaced(plan: ServicePlan, facts: WeightsFacts) -> Iterator[Replacement]:
+def _claim_replaced(plan: ServicePlan, weights: WeightsFacts) -> Iterator[Replacement]:
     """The claim, if it is stranded or conflicts with the plan, and its owner allows replacing it for that.
 
     A claim that only conflicts waits while replicas run.
     """
     ref, cache = plan.names.cache_claim, plan.service.spec.cache
-    if facts.claim is None or plan.cache is None or plan.cache.access_mode is None:
+    if weights.claim is None or plan.cache is None or plan.cache.access_mode is None:
         return
-    if deleting(facts.claim) and (plan.consent.new_claim or cache.replace or cache.replace_stranded):
+    if deleting(weights.claim) and (plan.consent.new_claim or cache.replace or cache.replace_stranded):
         yield Replacement(ref=ref, waits=True, note=f"{ref} {BEING_RECREATED}")
         return
-    if facts.stranded and cache.replace_stranded:
+    if weights.stranded and cache.replace_stranded:
         yield Replacement(ref=ref, waits=False)
         return
-    if conflicts := conflicts_to_replace(plan, facts):
-        note = f"{ref} is replaced once no replica runs: {', '.join(conflicts)}" if facts.busy else ""
-        yield Replacement(ref=ref, waits=facts.busy, note=note)
+    if conflicts := conflicts_to_replace(plan, weights):
+        note = f"{ref} is replaced once no replica runs: {', '.join(conflicts)}" if weights.busy else ""
+        yield Replacement(ref=ref, waits=weights.busy, note=note)
 
 
-def conflicts_to_replace(plan: ServicePlan, facts: WeightsFacts) -> list[str]:
+def conflicts_to_replace(plan: ServicePlan, weights: WeightsFacts) -> list[str]:
     """List the changes that the claim can't follow, if its owner allows a new claim for them."""
-    if facts.claim is None or plan.cache is None or plan.cache.access_mode is None:
+    if weights.claim is None or plan.cache is None or plan.cache.access_mode is None:
         return []
     if not plan.consent.new_claim or plan.service.spec.cache.retain:
         return []
     wanted = render_claim(plan, plan.cache)
-    return list(claim_conflicts(wanted, facts.claim, growing=facts.growing, larger=plan.consent.larger_claim))
+    return list(
+        claim_conflicts(wanted, weights.claim, growing=weights.growing, larger=plan.consent.larger_claim)
+    )
 
 
-def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFacts) -> bool:
+def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, weights: WeightsFacts) -> bool:
     """Whether the Job may go because it is for other weights, or is stuck where a new one would not be."""
     # No weights are lost with a Job that only pins a revision, or where no replica needs its download.
     replace = plan.consent.new_job or prewarm.per_replica or only_resolves(job)
     state = job_state(job)
-    pods = [pod for pod in facts.pods if (pod.get("status") or {}).get("phase") != "Failed"]
+    pods = [pod for pod in weights.pods if (pod.get("status") or {}).get("phase") != "Failed"]
     if state is JobState.COMPLETE and not replace:
         return False
     wanted = with_pod_templates(render_prewarm_job(plan, prewarm), plan.pod_templates)
@@ -333,8 +368,8 @@ def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: WeightsFa
         if placed_differently:
             return not job_conflict(plan, wanted, job)
     # It would try for hours to run an image that a new Job gets from elsewhere.
-    reasons = (diagnose_pod(pod, container=names.CONTAINER_PREWARM).reason for pod in pods)
-    is_stuck = facts.denied or ObservationReason.IMAGE_PULL_FAILED in reasons
+    reasons = (pod_symptom(pod, container=names.CONTAINER_PREWARM).reason for pod in pods)
+    is_stuck = weights.denied or ObservationReason.IMAGE_PULL_FAILED in reasons
     return is_stuck and pulls_hash(job) != pulls_hash(wanted)
 
 
@@ -355,17 +390,44 @@ def _lacks_files(plan: ServicePlan, prewarm: Prewarm, job: Object) -> bool:
     return not kept_by(wanted) <= kept_by(job) and not job_conflict(plan, wanted, job)
 
 
-def remember_left_out(snapshot: Snapshot) -> Iterator[Write]:
+def remember_left_out(facts: Facts) -> Iterator[Write]:
     """Yield the patch that notes on a Job that its agent has left files out."""
-    job = snapshot.job
+    job = facts.job
     if job is None or kept_by(job) or LEFT_OUT in annotations_of(job):
         return
-    status = prewarm_status(job, pods_of(job, snapshot.pods), before=snapshot.status.prewarm)
+    status = prewarm_status(job, pods_of(job, facts.pods), before=facts.status.prewarm)
     if has_left_out_files(status):
         patch = {"metadata": {"annotations": {LEFT_OUT: "true"}}}
         yield Write(
-            Verb.PATCH, snapshot.plan.names.prewarm_job, StepReason.APPLY_PREWARM_JOB, patch, optional=True
+            Verb.PATCH, facts.plan.names.prewarm_job, StepReason.APPLY_PREWARM_JOB, patch, optional=True
         )
+
+
+def remember_replaced(facts: Facts) -> Iterator[Write]:
+    """Yield the patch that records what is about to be replaced, or forgets it once the consent has ended."""
+    plan = facts.update.wanted_plan if facts.update else facts.plan
+    if plan is None or plan.names.backend_service not in facts.objects:
+        return
+    before = replaced_hashes(plan, facts.objects)
+    if not before and not plan.service.spec.cache.replace:
+        return
+    refs = (plan.names.prewarm_job, plan.names.spare_job, plan.names.cache_claim)
+    present = {stored_hash(facts.objects.get(ref)) for ref in refs} - {""}
+    wanted = {job_hash(plan), claim_hash(plan)} - {""}
+    if plan.service.spec.cache.replace:
+        after = [*before, *sorted(present - wanted - set(before))][-MAX_REMEMBERED:]
+    else:
+        after = [] if wanted <= present and not _is_unsettled(facts) else before
+    if after != before:
+        patch = {"metadata": {"annotations": {REPLACED: " ".join(after) or None}}}
+        yield Write(Verb.PATCH, plan.names.backend_service, StepReason.APPLY_BACKEND_SERVICE, patch)
+
+
+def _is_unsettled(facts: Facts) -> bool:
+    """Tell whether the way back may still need another Job."""
+    if facts.update is not None and facts.update.runs_former:
+        return True
+    return facts.plan.prewarm is not None and job_state(facts.job) is not JobState.COMPLETE
 
 
 def _retry_after(plan: ServicePlan, job: Object | None, *, now: datetime) -> float | None:

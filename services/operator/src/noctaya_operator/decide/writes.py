@@ -10,10 +10,11 @@ from typing import Final
 from noctaya_api.conditions import StepReason
 from noctaya_core.cluster.deletion import BEING_RECREATED
 
-from noctaya_operator.decide.common_metadata import backend_to_apply, metadata_changes
-from noctaya_operator.decide.create_once import judge
-from noctaya_operator.decide.drift import drifted, pod_hash, stored_pod_hash, template_sources
-from noctaya_operator.decide.kueue import loses_kueue_label
+from noctaya_operator.cluster.drift import drifted, pod_hash, stored_pod_hash, template_sources
+from noctaya_operator.decide.create_once import adoption_patch
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.intent.common_metadata import backend_to_apply, metadata_changes
+from noctaya_operator.intent.kueue import loses_kueue_label
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, key_of, owner_reference
 from noctaya_operator.kube.pods import active, template_of
 from noctaya_operator.kube.resources import CLAIM_TEMPLATES, JOBS, PODS
@@ -25,7 +26,6 @@ from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, WriteMode
 from noctaya_operator.render.common_metadata import has_same_record
 from noctaya_operator.render.standby import has_standby_label
-from noctaya_operator.snapshot import Snapshot, pods_of
 
 SHORTEST_GRACE: Final = 1
 """Seconds. With zero, a Pod would be gone for the scheduler while its process still has the device."""
@@ -92,16 +92,16 @@ def apply_if_drifted(
         yield Write(Verb.APPLY, ref, rendered.step, desired, live, optional=is_postponed)
 
 
-def create_or_adopt(rendered: Rendered, snapshot: Snapshot) -> Iterator[Write]:
+def create_or_adopt(rendered: Rendered, facts: Facts, plan: ServicePlan) -> Iterator[Write]:
     """The write for an object that is created once. Raises PlanError when the existing one doesn't fit."""
-    owner, live = snapshot.service, snapshot.objects.get(rendered.ref)
+    owner, live = facts.service, facts.objects.get(rendered.ref)
     if live is None:
         desired = owned(rendered.object, owner) if rendered.controlled else rendered.object
         yield Write(Verb.CREATE, rendered.ref, rendered.step, desired)
     elif rendered.ref.resource in {JOBS, CLAIM_TEMPLATES} and is_orphan_of(live, owner):
         # Neither holds data, and a restored Job may name the nodes or paths of another cluster or namespace.
         yield Write(Verb.DELETE, rendered.ref, rendered.step, live)
-    elif patch := judge(snapshot.plan, rendered, live=live, owner=owner, growing=snapshot.growing_classes):
+    elif patch := adoption_patch(plan, rendered, live=live, owner=owner, growing=facts.growing_classes):
         yield Write(Verb.PATCH, rendered.ref, rendered.step, patch)
     elif rendered.ref.resource == CLAIM_TEMPLATES and not has_same_record(rendered.object, live):
         # A template is immutable, and the claims that were made from it don't need it.
@@ -109,10 +109,10 @@ def create_or_adopt(rendered: Rendered, snapshot: Snapshot) -> Iterator[Write]:
         yield Write(Verb.CREATE, rendered.ref, rendered.step, owned(rendered.object, owner))
 
 
-def relabel_pods(objects: Iterable[Rendered], snapshot: Snapshot) -> Iterator[Write]:
+def relabel_pods(objects: Iterable[Rendered], facts: Facts) -> Iterator[Write]:
     """Yield the patches that give running engines and downloads the labels of `spec.commonMetadata`."""
-    own = snapshot.plan.names
-    pods = {own.backend: snapshot.backend_pods, own.prewarm_job: pods_of(snapshot.job, snapshot.pods)}
+    own = facts.plan.names
+    pods = {own.backend: facts.backend_pods, own.prewarm_job: facts.job_pods}
     for rendered in objects:
         for pod in filter(active, pods.get(rendered.ref, ())):
             # The cache lacks a Pod's annotations, so a patch of those could overwrite a webhook's.

@@ -1,1 +1,1 @@
-"""Judges what a snapshot means. The decisions and the reports of a pass read the same judgments. Pure."""
+"""Judges what the facts mean. The decision and the report of a pass read the same judgment. Pure."""

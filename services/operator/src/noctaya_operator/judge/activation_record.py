@@ -30,6 +30,7 @@ from noctaya_core.activation_timeline import phases, swap_fields, wake_record
 from noctaya_core.turns.messages import CALLED_OFF
 from noctaya_service.text.log_text import safe_line
 
+from noctaya_operator.cluster.conditions import records_of, timestamp
 from noctaya_operator.kube.objects import Object, condition_holds, condition_of, key_of, metadata_of
 from noctaya_operator.kube.pods import container_status, state_of
 
@@ -133,11 +134,6 @@ def _is_awaited(record: ActivationRecord, facts: ActivationFacts) -> bool:
     """Tell whether requests still wait for a start that a download has interrupted. KEDA is paused for it."""
     listed = _overlapping(record, facts.gateways)
     return any(each.ended is None for each in listed) if listed else facts.downloading
-
-
-def records_of(status: LLMServiceStatus) -> list[ActivationRecord]:
-    """All activations of a status, newest first."""
-    return list(filter(None, (status.last_activation, *status.recent_activations)))
 
 
 def device_seconds(record: ActivationRecord) -> float:
@@ -329,11 +325,6 @@ def _pod_times(pod: Object) -> dict[str, str | None]:
         "started": engine.get("startedAt"),
         "ready": ready.get("lastTransitionTime") if ready.get("status") == "True" else None,
     }
-
-
-def timestamp(moment: datetime) -> str:
-    """RFC 3339 with milliseconds."""
-    return moment.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def in_order(record: ActivationRecord, *, created: str | None = None) -> ActivationRecord:

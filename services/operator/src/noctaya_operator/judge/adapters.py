@@ -11,37 +11,37 @@ from noctaya_api import names
 from noctaya_api.messages.adapters import TERMINATION_FIELD, AdapterReport, AdapterResult, Cause
 from noctaya_api.v1alpha1.llmservice_variants import AdapterSource
 
-from noctaya_operator.judge.diagnose import diagnose_pod
-from noctaya_operator.judge.engine_failure import engine_started
-from noctaya_operator.judge.pod_wait import created_at
-from noctaya_operator.kube.objects import Object, annotations_of, condition_of, time_of
-from noctaya_operator.kube.pods import active, container_status, is_ready, state_of
+from noctaya_operator.cluster.crashes import is_loaded
+from noctaya_operator.cluster.symptoms import pod_symptom
+from noctaya_operator.facts.facts import FrontendFacts
+from noctaya_operator.kube.objects import Object, annotations_of, condition_of, created_at, time_of
+from noctaya_operator.kube.pods import active, container_status, state_of
 from noctaya_operator.plan.adapter_record import Base, Batch, Task
 from noctaya_operator.plan.download import JobState, failure_message, job_state, last_report
-from noctaya_operator.snapshot import FrontendSnapshot, engines, pods_of
+from noctaya_operator.watched import pods_of
 
 _START_WITHIN: Final = timedelta(minutes=3)
 _NODE_WITHIN: Final = timedelta(minutes=10)
 
 
-def job_of(batch: Batch | None, snapshot: FrontendSnapshot) -> Object | None:
+def job_of(batch: Batch | None, facts: FrontendFacts) -> Object | None:
     """Find the Job that was made for a batch."""
-    job = snapshot.objects.get(snapshot.plan.names.adapter_job, {})
+    job = facts.objects.get(facts.plan.names.adapter_job, {})
     return job if batch and annotations_of(job).get(names.ANNOTATION_ADAPTERS) == batch.id else None
 
 
-def start_deadline(batch: Batch, base: Base, snapshot: FrontendSnapshot) -> datetime:
+def start_deadline(batch: Batch, base: Base, facts: FrontendFacts) -> datetime:
     """Find when a Job that has not started makes way for the next, to be tried again later."""
     if any(task.source.parsed().claim for task in batch.tasks[:1]):
         return batch.since + _START_WITHIN  # the other adapters don't need this claim
-    may_await_node = base.cache and pods_of(job_of(batch, snapshot), snapshot.pods)
+    may_await_node = base.cache and pods_of(job_of(batch, facts), facts.pods)
     return batch.since + (_NODE_WITHIN if may_await_node else _START_WITHIN)
 
 
-def batch_results(batch: Batch, base: Base, snapshot: FrontendSnapshot) -> dict[str, AdapterResult] | None:
+def batch_results(batch: Batch, base: Base, facts: FrontendFacts) -> dict[str, AdapterResult] | None:
     """Read the results by name; None while they are to come. A task without one goes into the next batch."""
-    job = job_of(batch, snapshot)
-    pod = next(iter(pods_of(job, snapshot.pods)), {})
+    job = job_of(batch, facts)
+    pod = next(iter(pods_of(job, facts.pods)), {})
     agent = container_status(pod, names.CONTAINER_PREWARM)
     failed = batch.tasks
     if (ended := state_of(agent, "terminated")) is not None:
@@ -58,13 +58,13 @@ def batch_results(batch: Batch, base: Base, snapshot: FrontendSnapshot) -> dict[
         return None
     elif refusal := _missing_claim(pod, [task.source for task in batch.tasks[:1]]):
         why = refusal
-    elif snapshot.now < start_deadline(batch, base, snapshot):
+    elif facts.now < start_deadline(batch, base, facts):
         return None
     elif pod:
-        why = diagnose_pod(pod, container=names.CONTAINER_PREWARM).message
+        why = pod_symptom(pod, container=names.CONTAINER_PREWARM).message
     else:
         why = "it got no Pod; a quota or a policy of the namespace may refuse it"
-    message = f"the Job {snapshot.plan.names.adapter_job.key.name} failed: {why}"
+    message = f"the Job {facts.plan.names.adapter_job.key.name} failed: {why}"
     return {
         task.name: AdapterResult(name=task.name, cause=Cause.UNAVAILABLE, message=message) for task in failed
     }
@@ -87,10 +87,10 @@ def missed_folders_at(pod: Object, base: Base, now: datetime) -> datetime | None
     return time_of(ended.get("finishedAt")) if ended.get("exitCode") else None
 
 
-def loaded_replicas(snapshot: FrontendSnapshot) -> list[Object]:
+def loaded_replicas(facts: FrontendFacts) -> list[Object]:
     """List the replicas that have loaded the model, oldest first."""
-    pods = [pod for pod in filter(active, engines(snapshot.pods)) if is_ready(pod) or engine_started(pod)]
-    return sorted(pods, key=lambda pod: created_at(pod, snapshot.now))
+    pods = [pod for pod in filter(active, facts.engines) if is_loaded(pod)]
+    return sorted(pods, key=lambda pod: created_at(pod, facts.now))
 
 
 def _missing_claim(pod: Object, sources: Iterable[AdapterSource]) -> str:

@@ -3,18 +3,31 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Final
 
+from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
+from noctaya_core.cluster.queues import Queue, queue_trouble
 
-from noctaya_operator.judge.conditions import failure_of
-from noctaya_operator.judge.diagnose import refusal
-from noctaya_operator.kube.objects import Object, condition_of, key_of, labels_of, owner_reference
-from noctaya_operator.kube.pods import active, template_of
+from noctaya_operator.cluster.conditions import failure_of
+from noctaya_operator.cluster.symptoms import refusal
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.kube.objects import (
+    Object,
+    annotations_of,
+    condition_of,
+    key_of,
+    labels_of,
+    owner_reference,
+)
+from noctaya_operator.kube.pods import active, node_of, template_of
 from noctaya_operator.render.common_metadata import recorded_metadata
-from noctaya_operator.snapshot import pods_of
+from noctaya_operator.room.pods import describe, requests_of
+from noctaya_operator.room.queues import is_under_volcano
+from noctaya_operator.watched import pods_of
 
 ENGINE: Final = "engine"
 DOWNLOAD: Final = "download"
@@ -23,6 +36,20 @@ SCALER: Final = "scaler"
 
 _MESSAGE: Final = re.compile(r"the \w+'s Pod (is|would be) refused: ")
 _USED: Final = re.compile(r" used: \S+,(?= limited: )")
+
+
+@dataclass(frozen=True, kw_only=True)
+class PodRefusal:
+    """Why admission refuses one of our Pods, or would refuse it."""
+
+    part: str
+    """Whose Pod it is: the engine's, the download's, the gateway's or the scaler's."""
+    reason: ObservationReason
+    message: str
+    blocks: bool
+    """Whether no such Pod runs, and surely none can be created."""
+    fails_requests: bool
+    """Whether a real Pod was refused that requests wait for."""
 
 
 def trial_name(workload: Object) -> str:
@@ -67,9 +94,7 @@ def replica_failure(deployment: Object) -> str:
 
 def describe_refusal(part: str, denial: str, *, is_real: bool) -> tuple[ObservationReason, str]:
     """Give a condition's reason and message for the API server's denial of a real Pod, or of a dry run."""
-    reason, cause = refusal(_USED.sub("", denial))
-    if part != ENGINE and reason is not ObservationReason.ADMISSION_DENIED and "hostPath" not in cause:
-        cause = cause.partition("; set ")[0]  # these settings reach only the engine
+    reason, cause = refusal(_USED.sub("", denial), is_engine=part == ENGINE)
     return reason, refusal_message(part, cause, is_real=is_real)
 
 
@@ -82,3 +107,33 @@ def shows_pod_refusal(stored: LLMServiceStatus) -> bool:
     """Tell whether an earlier pass has reported a `refusal_message`, of which only the words are stored."""
     failure = failure_of(stored)
     return failure is not None and _MESSAGE.match(failure.message) is not None
+
+
+def named_queue(template: Object) -> str:
+    """Read the Volcano queue that a Pod template names; empty for none."""
+    return (
+        annotations_of(template).get(names.ANNOTATION_VOLCANO_QUEUE, "") if is_under_volcano(template) else ""
+    )
+
+
+def queue_refusal(facts: Facts, template: Object, queues: Mapping[str, Queue]) -> PodRefusal | None:
+    """Check the queue of the engine's template. The download runs in the same queue."""
+    name = named_queue(template)
+    is_running = bool(node_of(facts.backend_pods))
+    unusable = queue_trouble(name, queues)
+    requests = {
+        resource: describe(resource, amount) for resource, amount in requests_of(template["spec"]).items()
+    }
+    # Only some of Volcano's plugins enforce a capability, so a real Pod has the last word on that.
+    trouble = unusable if is_running else queue_trouble(name, queues, requests)
+    if not trouble:
+        return None
+    pods = filter(active, [*facts.backend_pods, *facts.job_pods])
+    is_real = bool(unusable) and any(not node_of([pod]) for pod in pods)
+    return PodRefusal(
+        part=ENGINE,
+        reason=ObservationReason.QUEUE_REFUSED,
+        message=refusal_message(ENGINE, trouble, is_real=is_real),
+        blocks=not is_running,
+        fails_requests=is_real and not is_running,
+    )

@@ -8,20 +8,35 @@ from itertools import chain
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.conditions import Reason
+from noctaya_api.conditions import ObservationReason, Reason
 
-from noctaya_operator.judge.conditions import Verdict
+from noctaya_operator.cluster.conditions import Verdict
+from noctaya_operator.cluster.symptoms import pod_symptom
+from noctaya_operator.facts.facts import FrontendFacts
+from noctaya_operator.judge.turns import warm_limit
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, key_of
-from noctaya_operator.plan.turns import own_pause
+from noctaya_operator.plan.autoscaling import paused_above_zero, paused_by
 
 SILENCE: Final = 60.0
 """Seconds after which a KEDA that has said nothing of a new ScaledObject does not care for it."""
-_SWITCHES: Final = (
-    names.ANNOTATION_KEDA_PAUSED,
-    names.ANNOTATION_KEDA_PAUSED_SCALE_OUT,
-    names.ANNOTATION_KEDA_PAUSED_SCALE_IN,
-)
-_OFF: Final = frozenset({"false", "f", "0"})
+
+
+def judge_autoscaling(facts: FrontendFacts, scaled_object: Object | None, *, held: bool) -> Verdict:
+    """Judge a service's autoscaling with this ScaledObject, which may be one that is about to be written."""
+    plan = facts.plan
+    awaits_gateway = facts.scaler_answers and not facts.may_attach(plan)
+    scaler = (plan.names.scaler if plan.aggregated and not awaits_gateway else plan.names.gateway).key.name
+    if plan.placement.gateway is not None and not plan.placement.step.own_scaler:
+        scaler = names.shared_scaler_name(plan.placement.gateway.name)
+    return classify_autoscaling(
+        scaled_object,
+        facts.hpa,
+        scaler=scaler,
+        held=held or plan.override.asleep,
+        silence=silence_of(scaled_object, facts.now),
+        trouble=image_trouble(facts) if scaled_object is None else "",
+        note=warm_limit(facts),
+    )
 
 
 def classify_autoscaling(
@@ -49,6 +64,17 @@ def classify_autoscaling(
         return Verdict(False, reason, message)
     message = f"ScaledObject {key_of(scaled_object).name} is applied"
     return Verdict(True, Reason.SCALED_OBJECT_APPLIED, f"{message}; {note}" if note else message)
+
+
+def image_trouble(facts: FrontendFacts) -> str:
+    """Which image of a gateway or scaler can't be pulled or run, and what to set; empty when all can."""
+    found = [
+        pod_symptom(pod, container=name)
+        for pod in (*facts.gateway_pods, *facts.active_pods(names.LABEL_SCALER))
+        for name in (names.CONTAINER_GATEWAY, names.CONTAINER_SCALER)
+    ]
+    missing = [entry for entry in found if entry.reason is ObservationReason.IMAGE_PULL_FAILED]
+    return min(missing).message if missing else ""
 
 
 def _keda_faults(scaled_object: Object, *, held: bool, silence: float | None) -> Iterator[tuple[Reason, str]]:
@@ -80,33 +106,6 @@ def _hpa_faults(hpa: Object | None) -> Iterator[tuple[Reason, str]]:
             yield Reason.HPA_NOT_READY, f"{name}: {_message_of(condition)}"
 
 
-def paused_above_zero(scaled_object: Object) -> bool:
-    """Whether a user holds it at some replicas. The operator does so only in a turn."""
-    replicas = annotations_of(scaled_object).get(names.ANNOTATION_KEDA_PAUSED_REPLICAS, "0")
-    return replicas not in {"0", own_pause(scaled_object)}
-
-
-def paused_by_user(scaled_object: Object) -> bool:
-    """Whether a ScaledObject is paused for another reason than a turn."""
-    in_turn = names.ANNOTATION_TURN in annotations_of(scaled_object)
-    return paused_above_zero(scaled_object) if in_turn else bool(paused_by(scaled_object))
-
-
-def paused_by(scaled_object: Object) -> str:
-    """The annotation that pauses a ScaledObject, with its value; empty when it is not paused.
-
-    KEDA's condition `Paused` says the same, but later, and may stay when the pause is over.
-    """
-    annotations = annotations_of(scaled_object)
-    replicas = names.ANNOTATION_KEDA_PAUSED_REPLICAS
-    if replicas in annotations:
-        return f"{replicas}={annotations[replicas]}"
-    for switch in _SWITCHES:
-        if switch in annotations and annotations[switch].lower() not in _OFF:
-            return f"{switch}={annotations[switch]}"
-    return ""
-
-
 def silence_of(scaled_object: Object | None, now: datetime) -> float | None:
     """Seconds for which KEDA has said nothing of a ScaledObject; None once it has, or there is none.
 
@@ -120,6 +119,12 @@ def silence_of(scaled_object: Object | None, now: datetime) -> float | None:
         return None
     age = (now - datetime.fromisoformat(scaled_object["metadata"]["creationTimestamp"])).total_seconds()
     return None if answered and age >= SILENCE else age
+
+
+def silence_ends_in(scaled_object: Object | None, now: datetime) -> float | None:
+    """Count the seconds after which KEDA's silence counts as a failure."""
+    silence = silence_of(scaled_object, now)
+    return SILENCE - silence if silence is not None and silence < SILENCE else None
 
 
 def _message_of(condition: Mapping[str, Any]) -> str:

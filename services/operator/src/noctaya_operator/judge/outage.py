@@ -8,28 +8,16 @@ from typing import Final, NamedTuple
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, Phase
-from noctaya_api.gateway_services import (
-    FAILING_ERRORS,
-    FAILING_SECONDS,
-    REPLACE_AFTER,
-    SILENT_AFTER,
-    UNRESPONSIVE_AFTER,
-    FailingReplica,
-    ListedReplica,
-    ListedService,
-    UnresponsiveReplica,
-)
-from noctaya_core.scaling.stop_order import rough_age
+from noctaya_api.gateway_services import SILENT_AFTER, ListedService, UnresponsiveReplica
 
-from noctaya_operator.judge.conditions import failure_of
-from noctaya_operator.judge.diagnose import BackendState, Finding, finding
-from noctaya_operator.judge.engine_failure import engine_started
+from noctaya_operator.cluster.conditions import failure_of
+from noctaya_operator.cluster.crashes import is_loaded
+from noctaya_operator.cluster.symptoms import BackendState, Finding, finding
+from noctaya_operator.facts.facts import NO_CONNECTION, Facts
+from noctaya_operator.judge.lost_node import LostNode
 from noctaya_operator.kube.objects import Object, condition_of, key_of
 from noctaya_operator.kube.pods import container_status, ip_of, is_ready, node_of, state_of
-from noctaya_operator.snapshot import Snapshot
 
-NO_CONNECTION: Final = "no connection"
-"""A gateway's reason for a probe that could not connect."""
 _FROM_GATEWAYS: Final = frozenset(
     {
         ObservationReason.ENGINE_UNREACHABLE,
@@ -52,18 +40,18 @@ class Outage(NamedTuple):
     """Whether no replica can start until a lost node is back."""
 
 
-def diagnose_outage(snapshot: Snapshot, backend: BackendState, found: Finding) -> Outage:
+def diagnose_outage(facts: Facts, backend: BackendState, found: Finding, nodes: Sequence[LostNode]) -> Outage:
     """Add what nodes and gateways show to `found`, the finding of the Deployment and its Pods."""
-    if snapshot.stranded_cache and not snapshot.plan.service.spec.cache.replace_stranded:
-        message = f"{snapshot.stranded_cache}; set cache.replaceStranded to download the weights again"
+    if facts.cache.stranded and not facts.plan.service.spec.cache.replace_stranded:
+        message = f"{facts.cache.stranded}; set cache.replaceStranded to download the weights again"
         return Outage(finding(ObservationReason.CACHE_STRANDED, message))
-    if (lost := _lost_node(snapshot, backend, found)) is not None:
+    if (lost := _lost_node(facts, backend, found, nodes)) is not None:
         return lost
-    reports, before = snapshot.gateway_health, failure_of(snapshot.status)
-    if reports is None and before and before.reason in _FROM_GATEWAYS and any(map(_loaded, backend.pods)):
+    reports, before = facts.gateway_health, failure_of(facts.status)
+    if reports is None and before and before.reason in _FROM_GATEWAYS and any(map(is_loaded, backend.pods)):
         # A new operator writes nothing until the gateways have had time to answer.
         former = finding(ObservationReason(before.reason), before.message)
-        return Outage(former, cut_off=backend.ready > 0 and snapshot.status.phase is Phase.DEGRADED)
+        return Outage(former, cut_off=backend.ready > 0 and facts.status.phase is Phase.DEGRADED)
     reports = reports or ()
     ready = list(filter(is_ready, backend.pods))
     cut_off = bool(ready and reports) and all(
@@ -74,56 +62,16 @@ def diagnose_outage(snapshot: Snapshot, backend: BackendState, found: Finding) -
     return Outage(min([found, *_of_engines(backend.pods, reports)]), cut_off=cut_off)
 
 
-def health_of(entry: ListedService) -> ListedService:
-    """A gateway's entry reduced to what a pass reads, without what changes with each request."""
-    unresponsive = tuple(
-        UnresponsiveReplica(
-            address=replica.address,
-            seconds=UNRESPONSIVE_AFTER,
-            reason=NO_CONNECTION if replica.reason == NO_CONNECTION else "",
-        )
-        for replica in entry.unresponsive
-        if replica.seconds >= UNRESPONSIVE_AFTER
-    )
-    failing = tuple(
-        FailingReplica(
-            address=replica.address,
-            errors=FAILING_ERRORS,
-            seconds=REPLACE_AFTER if replica.seconds >= REPLACE_AFTER else FAILING_SECONDS,
-        )
-        for replica in entry.failing
-        if replica.lasting
-    )
-    answering = tuple(
-        ListedReplica(address=replica.address, oldest_seconds=seconds)
-        for replica in entry.replicas
-        if len(entry.replicas) > 1 and (seconds := rough_age(replica.oldest_seconds))
-    )
-    is_overdue = any(replica.seconds >= REPLACE_AFTER for replica in failing)
-    sends = entry.progress_seconds is not None and entry.progress_seconds < UNRESPONSIVE_AFTER
-    return ListedService(
-        namespace=entry.namespace,
-        name=entry.name,
-        state=entry.state,
-        ready_endpoints=entry.ready_endpoints,
-        unresponsive=unresponsive,
-        failing=failing,
-        replicas=answering,
-        answered_at=entry.answered_at // 10 * 10 if is_overdue else 0,
-        # It matters only without a ready replica; otherwise each pause in the traffic would cause a pass.
-        progress_seconds=0 if sends and not entry.ready_endpoints else None,
-        silent_seconds=SILENT_AFTER if entry.silent_seconds >= SILENT_AFTER else 0,
-    )
-
-
-def _lost_node(snapshot: Snapshot, backend: BackendState, found: Finding) -> Outage | None:
-    lost = {node.name: node for node in snapshot.lost_nodes}
+def _lost_node(
+    facts: Facts, backend: BackendState, found: Finding, nodes: Sequence[LostNode]
+) -> Outage | None:
+    lost = {node.name: node for node in nodes}
     used = {node_of([pod]) for pod in backend.pods} - {""}
     stuck = [node for node in lost.values() if node.has_weights or (node.stays and node.name in used)]
     if stuck:
         message = f"node {stuck[0].name} is not ready, and {stuck[0].stays}"
         return Outage(finding(ObservationReason.NODE_LOST, message), stranded=used <= lost.keys())
-    before = failure_of(snapshot.status)
+    before = failure_of(facts.status)
     replacing = before is not None and before.reason == ObservationReason.NODE_LOST and not found.hard
     if left := sorted(used & lost.keys()):
         message = f"node {left[0]} is not ready; the replica will move to another node"
@@ -138,7 +86,7 @@ def _of_engines(pods: Sequence[Object], reports: Sequence[ListedService]) -> Ite
     # A replica that is too busy for the kubelet's probe may still answer the gateways, or send output.
     ready = sum(map(is_ready, pods))
     works = any(report.ready_endpoints > ready or report.progress_seconds == 0 for report in reports)
-    for pod in filter(_loaded, pods):
+    for pod in filter(is_loaded, pods):
         name = f"Pod {key_of(pod).name}" + (f" on node {node}" if (node := node_of([pod])) else "")
         failing = _unresponsive(pod, reports)
         if is_ready(pod) and any(replica.reason == NO_CONNECTION for replica in failing):
@@ -153,10 +101,6 @@ def _of_engines(pods: Sequence[Object], reports: Sequence[ListedService]) -> Ite
     if pods and any(report.silent_seconds >= SILENT_AFTER for report in reports):
         message = f"the engine has sent nothing on a running stream for over {SILENT_AFTER} s"
         yield finding(ObservationReason.STREAM_SILENT, message)
-
-
-def _loaded(pod: Object) -> bool:
-    return is_ready(pod) or engine_started(pod)
 
 
 def _unresponsive(pod: Object, reports: Sequence[ListedService]) -> list[UnresponsiveReplica]:

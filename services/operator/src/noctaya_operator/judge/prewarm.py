@@ -13,7 +13,10 @@ from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
-from noctaya_operator.judge.diagnose import diagnose_pod
+from noctaya_operator.cluster.symptoms import pod_symptom
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.facts.pod_wait import job_refusal
+from noctaya_operator.facts.replica_download import ReplicaDownload
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import active, container_runs, node_of
 from noctaya_operator.plan.download import (
@@ -25,12 +28,14 @@ from noctaya_operator.plan.download import (
     job_state,
     last_report,
 )
+from noctaya_operator.watched import pods_of
 
 _NORMAL_REASONS: Final = frozenset({ObservationReason.STARTING, ObservationReason.MODEL_LOADING})
 _FAILURE_FIELDS: Final = ("code", "reason", "message")
 _SUCCESS_WITH_REMARKS: Final = "the model is complete and verified; "
 _LIVE_FIELDS: Final = ("bytes_per_second", "current_file", "eta_seconds")
 _ENDED: Final = {JobState.COMPLETE: PrewarmState.COMPLETE, JobState.FAILED: PrewarmState.FAILED}
+UNRESOLVED = "the download did not report the digest or revision; delete the Job to resolve it again"
 
 
 def prewarm_status(
@@ -75,9 +80,47 @@ def prewarm_status(
     )
 
 
+def download_progress(facts: Facts, job: Object | None) -> PrewarmStatus:
+    """Make `status.prewarm` of the Job that stays after the pass, or of a replica's own download."""
+    pods = pods_of(job, facts.pods)
+    status = prewarm_status(job, pods, answer=facts.download, before=facts.status.prewarm)
+    if facts.plan.replicas_download and status.state is PrewarmState.COMPLETE:
+        # The Job has downloaded nothing. Its Pod may be gone, so the last status may be a replica's.
+        pinned = {"bytes_done": None, "node": None}
+        size = facts.status.prewarm.bytes_total if facts.status.prewarm else None
+        status = status.model_copy(update=pinned | {"bytes_total": status.bytes_total or size})
+        if facts.replica_downloads:
+            return _of_replica(facts.replica_downloads[0], status)
+    unresolved = job_state(job) is JobState.COMPLETE and facts.plan.unpinned
+    message = UNRESOLVED if unresolved else job_refusal(facts.plan, facts.job_denial)
+    if facts.pod_wait is not None and facts.pod_wait.download:
+        message = facts.pod_wait.message
+    return status.model_copy(update={"message": message}) if message and job is not None else status
+
+
 def has_left_out_files(status: PrewarmStatus) -> bool:
     """Tell whether a download has skipped further copies of the weights. Agents say so only in words."""
     return status.state is PrewarmState.COMPLETE and "; left out " in (status.message or "")
+
+
+def _of_replica(download: ReplicaDownload, pinned: PrewarmStatus) -> PrewarmStatus:
+    """Make `status.prewarm` show a replica's download in place of the finished Job."""
+    report = download.report
+    status = PrewarmStatus(
+        state=PrewarmState.RUNNING,
+        bytes_done=report.bytes_done,
+        bytes_total=report.bytes_total or pinned.bytes_total,
+        revision=pinned.revision,
+        node=node_of([download.pod]) or None,
+    )
+    if report.failure:
+        cause = {"code": report.code, "reason": report.reason or None, "message": report.message}
+        return status.model_copy(update={"state": PrewarmState.FAILED, **cause})
+    if report.code == 0:
+        return status.model_copy(update={"state": PrewarmState.COMPLETE})
+    live = {"bytes_per_second": report.bytes_per_second, "eta_seconds": report.eta_seconds}
+    texts = {"current_file": report.current_file or None, "message": report.message or None}
+    return status.model_copy(update={**live, **texts})
 
 
 def _remarks(last_exit: Report | None, before: PrewarmStatus | None) -> str | None:
@@ -94,7 +137,7 @@ def _fields_of(report: Report | None) -> dict[str, Any]:
 def _obstacle(state: JobState, job: Object, pods: Sequence[Object]) -> str:
     """Why the download failed or waits, according to Kubernetes."""
     if state is JobState.RUNNING and pods:
-        worst = min(diagnose_pod(pod, container=names.CONTAINER_PREWARM) for pod in pods)
+        worst = min(pod_symptom(pod, container=names.CONTAINER_PREWARM) for pod in pods)
         return "" if worst.reason in _NORMAL_REASONS else worst.message
     return failure_message(job) if state is JobState.FAILED else ""
 

@@ -9,87 +9,87 @@ from noctaya_api import names
 from noctaya_api.conditions import ConditionType, ObservationReason, ProtectionReason
 from noctaya_api.v1alpha1.llmservice_scaling import SecretKeyRef
 
-from noctaya_operator.judge.conditions import Verdict, failure_of, find_condition
+from noctaya_operator.cluster.conditions import Verdict, failure_of, find_condition
+from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.kube.objects import key_of, labels_of
 from noctaya_operator.kube.pods import finished, is_ready
 from noctaya_operator.plan.keys import LOCKED, ClientKeys, volume_reference
 from noctaya_operator.render.document import key_files
-from noctaya_operator.snapshot import FrontendSnapshot
 
 FORMER_KEYS_GRACE: Final = 120.0
 """Seconds for which a gateway Pod with the former keys, or none, may answer while it waits for its
 replacement. One that never starts must not keep revoked keys in force."""
 
 
-def protection(snapshot: FrontendSnapshot) -> Verdict:
+def protection(facts: FrontendFacts) -> Verdict:
     """True once every gateway Pod asks for the keys in force."""
-    keys = snapshot.plan.keys
+    keys = facts.plan.keys
     message = _whose_keys(keys)
-    if outdated := _outdated_pods(snapshot):
+    if outdated := _outdated_pods(facts):
         pod, former = min(outdated.items(), key=lambda entry: entry[1] is not None)
         accepts = f"accepts the keys of Secret {former.name}" if former else "answers without a key"
         message += f", but Pod {pod} {accepts} until it is replaced"
-    elif snapshot.plan.placement.keys_pending:
+    elif facts.plan.placement.keys_pending:
         message += ", but the Pods of the LLMGateway don't know that yet"
-    elif _no_pod_started(snapshot):
+    elif _no_pod_started(facts):
         message += ", but no gateway Pod has started with it"
     else:
         return Verdict(keys.authentication is not None, keys.reason, message)
     return Verdict(False, ProtectionReason.KEYS_PENDING, message)
 
 
-def unreadable_keys(snapshot: FrontendSnapshot) -> Verdict | None:
+def unreadable_keys(facts: FrontendFacts) -> Verdict | None:
     """Name the Secrets for whose sake the service's gateway refuses requests."""
     reason = ObservationReason.KEY_FILE_UNREADABLE
-    if former_keys_grace_left(snapshot) == 0:
-        message = f"requests fail until new gateway Pods have started with {_entries(snapshot, 'and')}"
+    if former_keys_grace_left(facts) == 0:
+        message = f"requests fail until new gateway Pods have started with {_entries(facts, 'and')}"
         return Verdict(True, reason, message)
-    is_shared = snapshot.plan.placement.name is not None
-    is_refused = snapshot.membership.keys_unreadable if is_shared else snapshot.own_keys_unreadable
+    is_shared = facts.plan.placement.name is not None
+    is_refused = facts.membership.keys_unreadable if is_shared else facts.own_keys_unreadable
     if is_refused is None:  # a new operator writes nothing until the gateways have answered
-        before = failure_of(snapshot.status)
+        before = failure_of(facts.status)
         is_refused = before is not None and before.reason == reason
-    if not is_refused or not key_files(snapshot.plan):
+    if not is_refused or not key_files(facts.plan):
         return None
-    message = f"requests get 503, because the gateway finds no API key in {_entries(snapshot, 'or')}"
+    message = f"requests get 503, because the gateway finds no API key in {_entries(facts, 'or')}"
     return Verdict(True, reason, message)
 
 
-def former_keys_grace_left(snapshot: FrontendSnapshot) -> float | None:
+def former_keys_grace_left(facts: FrontendFacts) -> float | None:
     """Seconds until clients lose their former access, though the new keys have not reached the gateways.
 
     It is 0 once that is due, and None if no keys are on their way.
     """
-    staying = {key_of(pod).name for pod in snapshot.gateway_pods}
-    has_former = bool(staying & _outdated_pods(snapshot).keys())
-    if not (has_former or snapshot.plan.placement.keys_pending or _no_pod_started(snapshot)):
+    staying = {key_of(pod).name for pod in facts.gateway_pods}
+    has_former = bool(staying & _outdated_pods(facts).keys())
+    if not (has_former or facts.plan.placement.keys_pending or _no_pod_started(facts)):
         return None
-    condition = find_condition(snapshot.status.conditions, ConditionType.PROTECTED)
+    condition = find_condition(facts.status.conditions, ConditionType.PROTECTED)
     if condition is None or condition.reason != ProtectionReason.KEYS_PENDING:
         return FORMER_KEYS_GRACE
-    waited = snapshot.now - datetime.fromisoformat(condition.last_transition_time)
+    waited = facts.now - datetime.fromisoformat(condition.last_transition_time)
     return max(0.0, FORMER_KEYS_GRACE - waited.total_seconds())
 
 
-def _entries(snapshot: FrontendSnapshot, conjunction: str) -> str:
-    paths = (path.partition("/") for path in sorted(set(key_files(snapshot.plan).values())))
+def _entries(facts: FrontendFacts, conjunction: str) -> str:
+    paths = (path.partition("/") for path in sorted(set(key_files(facts.plan).values())))
     return f" {conjunction} ".join(f"entry {key} of Secret {secret}" for secret, _, key in paths)
 
 
-def _no_pod_started(snapshot: FrontendSnapshot) -> bool:
+def _no_pod_started(facts: FrontendFacts) -> bool:
     """Whether the Pods without the keys are gone before any with them became ready."""
-    condition = find_condition(snapshot.status.conditions, ConditionType.PROTECTED)
+    condition = find_condition(facts.status.conditions, ConditionType.PROTECTED)
     pending = condition is not None and condition.reason == ProtectionReason.KEYS_PENDING
-    own = snapshot.plan.placement.name is None and snapshot.plan.keys.authentication is not None
-    return pending and own and not any(map(is_ready, snapshot.gateway_pods))
+    own = facts.plan.placement.name is None and facts.plan.keys.authentication is not None
+    return pending and own and not any(map(is_ready, facts.gateway_pods))
 
 
-def _outdated_pods(snapshot: FrontendSnapshot) -> dict[str, SecretKeyRef | None]:
+def _outdated_pods(facts: FrontendFacts) -> dict[str, SecretKeyRef | None]:
     """The own gateway's Pods with other keys or none, by name. One that terminates still has connections."""
-    wanted, service = snapshot.plan.keys.authentication, snapshot.plan.names.service
+    wanted, service = facts.plan.keys.authentication, facts.plan.names.service
     if wanted is None:
         return {}
-    own = (pod for pod in snapshot.pods if labels_of(pod).get(names.LABEL_GATEWAY) == service)
+    own = (pod for pod in facts.pods if labels_of(pod).get(names.LABEL_GATEWAY) == service)
     mounted = {key_of(pod).name: volume_reference(pod["spec"]) for pod in own if not finished(pod)}
     return {pod: reference for pod, reference in mounted.items() if reference != wanted.secret_ref}
 

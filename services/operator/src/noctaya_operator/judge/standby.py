@@ -11,10 +11,10 @@ from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.v1alpha1.llmservice_status import StandbyState, StandbyStatus
 from noctaya_service.text.log_text import safe_line
 
+from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.judge.activation_record import TEXT_LIMIT
 from noctaya_operator.kube.objects import Object, labels_of
 from noctaya_operator.kube.pods import address_of, is_ready
-from noctaya_operator.snapshot import FrontendSnapshot
 
 SERVING: Final = frozenset({StandbyState.AWAKE, StandbyState.DRAINING})
 UNREPORTED: Final = "no gateway reports whether the engine is awake"
@@ -35,14 +35,14 @@ _DESCRIPTIONS: Final[Mapping[StandbyState, str]] = {
 }
 
 
-def residents(snapshot: FrontendSnapshot) -> list[Object]:
+def residents(facts: FrontendFacts) -> list[Object]:
     """The running Pods of the backend that have a supervisor."""
-    return [pod for pod in snapshot.backend_pods if names.LABEL_STANDBY in labels_of(pod) and address_of(pod)]
+    return [pod for pod in facts.backend_pods if names.LABEL_STANDBY in labels_of(pod) and address_of(pod)]
 
 
-def standby_status(snapshot: FrontendSnapshot) -> StandbyStatus | None:
+def standby_status(facts: FrontendFacts) -> StandbyStatus | None:
     """The value of `status.standby`; None without a replica that has a supervisor."""
-    before, listed, pods = snapshot.status.standby, snapshot.listed_services, residents(snapshot)
+    before, listed, pods = facts.status.standby, facts.listed_services, residents(facts)
     if not pods:
         return None
     if listed is None and before is not None:

@@ -19,16 +19,19 @@ from noctaya_core.cluster.waits import WAITS, Outlook
 from noctaya_core.update.failure import FINAL_CRASHES, PROBE_FAILED, Failure
 from noctaya_service.text.log_text import safe_line
 
-from noctaya_operator.judge.admission import ENGINE, replica_failure
-from noctaya_operator.judge.diagnose import diagnose_pod, refusal
-from noctaya_operator.judge.engine_failure import OUT_OF_MEMORY, last_crash
-from noctaya_operator.judge.pod_wait import MAX_DETAIL, created_at
+from noctaya_operator.cluster.crashes import OUT_OF_MEMORY
+from noctaya_operator.cluster.symptoms import Finding, pod_symptom, refusal
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.facts.pod_wait import MAX_DETAIL
+from noctaya_operator.judge.admission import ENGINE, PodRefusal, replica_failure
+from noctaya_operator.judge.demand import runs_for_trial
+from noctaya_operator.judge.diagnosis import Diagnosis
 from noctaya_operator.judge.prewarm import duration_text
-from noctaya_operator.judge.probe import probe_result
+from noctaya_operator.judge.probe import ProbeResult, Proof
 from noctaya_operator.judge.standby import waits_for_device
 from noctaya_operator.judge.turns import is_queued
 from noctaya_operator.judge.verdict import Failed, Impossible, Progressing, Serving, StartVerdict, Waiting
-from noctaya_operator.kube.objects import Object, condition_of, deleting, labels_of, time_of
+from noctaya_operator.kube.objects import Object, condition_of, created_at, deleting, labels_of
 from noctaya_operator.kube.pods import (
     INIT,
     MAIN,
@@ -39,12 +42,10 @@ from noctaya_operator.kube.pods import (
     is_ready,
     node_of,
     state_of,
-    template_of,
 )
-from noctaya_operator.plan.probe import ProbeResult, Proof, Purpose
 from noctaya_operator.plan.revision import stamp_of
+from noctaya_operator.plan.turns import TurnOrders
 from noctaya_operator.render.backend import progress_deadline
-from noctaya_operator.snapshot import Snapshot, engines
 
 CONTROLLER_DELAY: Final = 5.0
 """Seconds for which a Deployment may report its former template, and a Pod may hide its crash."""
@@ -54,58 +55,51 @@ FIRST_ANSWER: Final = 300.0
 """The least seconds for an answer to the probe, since an engine may compile its kernels first."""
 
 
-def judge_start(snapshot: Snapshot, stamp: str) -> StartVerdict:
+def judge_start(
+    facts: Facts,
+    pods: Sequence[Diagnosis],
+    *,
+    stamp: str,
+    probe: ProbeResult,
+    turns: TurnOrders,
+    forecast: PodRefusal | None,
+) -> StartVerdict:
     """Judge the start of the revision whose Pods have this stamp."""
-    pods = snapshot.stamped_pods(stamp)
-    probe = deciding_probe(snapshot)
-    has_ready = any(map(is_ready, pods))
+    own = [each for each in pods if stamp_of(each.pod) == stamp]
+    has_ready = any(is_ready(each.pod) for each in own)
     ready_counts = has_ready and probe.proof in {Proof.REFUSED, Proof.SKIPPED}
     if ready_counts or probe.proof is Proof.ANSWERED:
         return Serving()
-    if failure := next(_failures(snapshot, pods, probe, stamp), None):
+    if failure := next(_failures(facts, own, probe, stamp), None):
         return Failed(failure)
-    if failure := next(_refusals(snapshot, stamp), None):
+    if failure := next(_refusals(facts, stamp, forecast), None):
         return Impossible(failure)
-    if waits_for_device(snapshot.status.standby):
+    if waits_for_device(facts.status.standby):
         return Waiting(_no_node("other models use its device"), is_coming=True)
-    if has_ready or node_of(pods):
+    if has_ready or node_of(each.pod for each in own):
         return Progressing(awaits_answer=has_ready)
-    return _without_node(snapshot)
+    return _without_node(facts, turns)
 
 
-def live_stamp(snapshot: Snapshot) -> str:
-    """Read the stamp that the Deployment had before the pass."""
-    return stamp_of(template_of(snapshot.objects.get(snapshot.plan.names.backend)))
-
-
-def deciding_probe(snapshot: Snapshot) -> ProbeResult:
-    """Read the result of the probe that a new revision has to pass; SKIPPED if it needs none."""
-    if snapshot.probe is None or snapshot.probe.purpose in {Purpose.COMPARE, Purpose.WATCH}:
-        return ProbeResult(Proof.SKIPPED)
-    return probe_result(snapshot)
-
-
-def load_seconds(pod: Object, now: datetime) -> float:
+def load_seconds(pod: Object, facts: Facts) -> float:
     """Count for how long a Pod's engine has been loading; 0 before and after that."""
     engine = container_status(pod, names.CONTAINER_SERVING)
     # A supervisor's time includes its wait for the device, and it limits the load itself.
     if is_ready(pod) or names.LABEL_STANDBY in labels_of(pod):
         return 0.0
-    return _age((state_of(engine, "running") or {}).get("startedAt"), now)
+    return facts.age((state_of(engine, "running") or {}).get("startedAt"))
 
 
-def silent_seconds(pod: Object, probe: ProbeResult, now: datetime) -> float:
+def silent_seconds(pod: Object, probe: ProbeResult, facts: Facts) -> float:
     """Count for how long a ready Pod has left the probe unanswered."""
     if not (probe.is_under_way and is_ready(pod)):
         return 0.0
-    return _age(condition_of(pod, "Ready").get("lastTransitionTime"), now)
+    return facts.age(condition_of(pod, "Ready").get("lastTransitionTime"))
 
 
-def _failures(
-    snapshot: Snapshot, pods: Sequence[Object], probe: ProbeResult, stamp: str
-) -> Iterator[Failure]:
+def _failures(facts: Facts, pods: Sequence[Diagnosis], probe: ProbeResult, stamp: str) -> Iterator[Failure]:
     """Yield the failures of Pods that have a node, the most telling first."""
-    crash = _crash(snapshot, pods)
+    crash = _crash(pods)
     if probe.proof is Proof.FAILED:
         if crash is not None:
             yield replace(
@@ -115,20 +109,21 @@ def _failures(
         yield Failure(PROBE_FAILED, probe.message, may_pass=True, grace=CONTROLLER_DELAY)
     if crash is not None:
         yield crash
-    for pod in pods:
-        yield from _of_containers(pod)
-    yield from _of_ended_pods(snapshot, stamp)
-    for pod in pods:
-        if node_of([pod]) and (failure := _out_of_time(snapshot, pod)):
+    for each in pods:
+        yield from _of_containers(each.pod, each.symptom)
+    yield from _of_ended_pods(facts, stamp)
+    for each in pods:
+        if node_of([each.pod]) and (failure := _out_of_time(facts, each.pod, probe)):
             yield failure
 
 
-def _crash(snapshot: Snapshot, pods: Sequence[Object]) -> Failure | None:
+def _crash(pods: Sequence[Diagnosis]) -> Failure | None:
     """Describe the engine's last crash. The first one decides already, because requests wait."""
-    crash = last_crash(pods)
-    if crash is None:
+    crashes = {each.crash: each.said for each in pods if each.crash}
+    if not crashes:
         return None
-    said = snapshot.failure if snapshot.failure and snapshot.failure.pod == crash.pod.name else None
+    crash = max(crashes)
+    said = crashes[crash]
     is_oom = crash.reason == OUT_OF_MEMORY
     reason = ObservationReason.OOM_KILLED if is_oom else ObservationReason.CRASH_LOOP_BACK_OFF
     ending = "ran out of memory" if is_oom else f"ended with exit code {crash.exit_code}"
@@ -137,21 +132,22 @@ def _crash(snapshot: Snapshot, pods: Sequence[Object]) -> Failure | None:
     return Failure(reason, f"the new engine {ending}{remedy}", said, may_pass=not is_final)
 
 
-def _of_containers(pod: Object) -> Iterator[Failure]:
-    containers = {names.CONTAINER_SERVING, *(str(each.get("name")) for each in container_statuses(pod, MAIN))}
-    found = min(diagnose_pod(pod, container=name) for name in containers)
+def _of_containers(pod: Object, symptom: Finding) -> Iterator[Failure]:
+    """Yield a hard symptom, also of a sidecar."""
+    sidecars = {str(each.get("name")) for each in container_statuses(pod, MAIN)} - {names.CONTAINER_SERVING}
+    found = min([symptom, *(pod_symptom(pod, container=name) for name in sidecars)])
     if found.hard:
         waits = (state_of(each, "waiting") or {} for each in container_statuses(pod, INIT, MAIN))
         yield Failure(found.reason, found.message, may_pass=not any(map(is_wrong_image, waits)))
 
 
-def _of_ended_pods(snapshot: Snapshot, stamp: str) -> Iterator[Failure]:
+def _of_ended_pods(facts: Facts, stamp: str) -> Iterator[Failure]:
     """Yield the evictions and rejections of this try. The Pods of earlier tries stay for days."""
-    if snapshot.update is None or not snapshot.update.runs_successor:
+    if facts.update is None or not facts.update.runs_successor:
         return
-    since = datetime.fromisoformat(snapshot.update.status.since)
-    for pod in filter(finished, snapshot.pods):
-        is_of_this_try = stamp_of(pod) == stamp and created_at(pod, snapshot.now) >= since
+    since = datetime.fromisoformat(facts.update.status.since)
+    for pod in filter(finished, facts.pods):
+        is_of_this_try = stamp_of(pod) == stamp and created_at(pod, facts.now) >= since
         if is_of_this_try and names.LABEL_RUNTIME in labels_of(pod) and not deleting(pod):
             words = ": ".join(filter(None, map(pod["status"].get, ("reason", "message"))))
             message = (
@@ -160,83 +156,80 @@ def _of_ended_pods(snapshot: Snapshot, stamp: str) -> Iterator[Failure]:
             yield Failure(ObservationReason.POD_REJECTED, message, may_pass=True)
 
 
-def _out_of_time(snapshot: Snapshot, pod: Object) -> Failure | None:
+def _out_of_time(facts: Facts, pod: Object, probe: ProbeResult) -> Failure | None:
     """A Pod on a node has one time limit to start its engine, one to load, and one to answer the probe."""
-    update = snapshot.update
+    update = facts.update
     reason: str = ObservationReason.START_FAILED
     if is_ready(pod):
-        took = silent_seconds(pod, deciding_probe(snapshot), snapshot.now)
-        limit = time_to_answer(snapshot)
+        took = silent_seconds(pod, probe, facts)
+        limit = time_to_answer(facts)
         reason = PROBE_FAILED
         message = f"the new engine did not answer a test request within {duration_text(int(limit))}"
-        message = deciding_probe(snapshot).message or message
+        message = probe.message or message
     elif state_of(container_status(pod, names.CONTAINER_SERVING), "running") is not None:
-        took = load_seconds(pod, snapshot.now)
+        took = load_seconds(pod, facts)
         limit, name = _time_limit(
-            snapshot, may_take_long=bool(update and update.good and update.good.loads_slowly)
+            facts, may_take_long=bool(update and update.good and update.good.loads_slowly)
         )
         message = f"the new engine was not ready within {name}"
     else:
-        took = _age(condition_of(pod, "PodScheduled").get("lastTransitionTime"), snapshot.now)
+        took = facts.age(condition_of(pod, "PodScheduled").get("lastTransitionTime"))
         # No request waits for a trial, so a large image may take its time.
-        limit, name = _time_limit(
-            snapshot, may_take_long=snapshot.plan.replicas_download or snapshot.trial.going_on
-        )
+        limit, name = _time_limit(facts, may_take_long=facts.plan.replicas_download or runs_for_trial(facts))
         message = f"the new Pod's images and volumes were not ready within {name}"
     if took < limit:
         return None
-    if any(node.name == node_of([pod]) for node in snapshot.lost_nodes):
+    if node_of([pod]) in facts.unready_nodes:
         return Failure(
             ObservationReason.NODE_LOST, "the new Pod's node was lost during the start", may_pass=True
         )
     return Failure(reason, message, may_pass=True)
 
 
-def _time_limit(snapshot: Snapshot, *, may_take_long: bool) -> tuple[float, str]:
+def _time_limit(facts: Facts, *, may_take_long: bool) -> tuple[float, str]:
     """Give the seconds for one step of a start, and the name of that limit."""
-    plan = snapshot.plan
-    is_warm = plan.min_replicas > 0 or any(map(is_ready, filter(active, engines(snapshot.pods))))
+    plan = facts.plan
+    is_warm = plan.min_replicas > 0 or any(map(is_ready, filter(active, facts.engines)))
     # A service that is never cold may well load for longer than its activationTimeout.
     if may_take_long or is_warm:
         return progress_deadline(plan), "the Deployment's progress deadline"
     return plan.scaling.activation_timeout.seconds, "scaling.activationTimeout"
 
 
-def time_to_answer(snapshot: Snapshot) -> float:
+def time_to_answer(facts: Facts) -> float:
     """Give the seconds for the probe. A further try gets more, so that a slow engine arrives in the end."""
-    first = max(FIRST_ANSWER, snapshot.plan.scaling.activation_timeout.seconds)
-    is_retry = snapshot.update is not None and snapshot.update.is_retry
+    first = max(FIRST_ANSWER, facts.plan.scaling.activation_timeout.seconds)
+    is_retry = facts.update is not None and facts.update.is_retry
     # A model that never sleeps may have no room for a further try.
-    is_last_chance = is_retry or snapshot.plan.min_replicas > 0
-    return max(first, progress_deadline(snapshot.plan)) if is_last_chance else first
+    is_last_chance = is_retry or facts.plan.min_replicas > 0
+    return max(first, progress_deadline(facts.plan)) if is_last_chance else first
 
 
-def _refusals(snapshot: Snapshot, stamp: str) -> Iterator[Failure]:
+def _refusals(facts: Facts, stamp: str, forecast: PodRefusal | None) -> Iterator[Failure]:
     """A refusal may pass, because a rule or a quota can change without an edit of the service."""
-    if live_stamp(snapshot) != stamp:
+    if facts.live_stamp != stamp:
         return
-    forecast = snapshot.pod_refusal
     # Beside running Pods, a refusal is reported only if it is certain.
-    has_replica = any(map(is_ready, engines(snapshot.pods)))
+    has_replica = any(map(is_ready, facts.engines))
     if forecast and forecast.part == ENGINE and (forecast.blocks or has_replica):
         yield Failure(forecast.reason, forecast.message, may_pass=True)
-    denial = _denial(snapshot)
+    denial = _denial(facts)
     if denial and not is_quota_full(denial):
         reason, cause = refusal(denial)
         yield Failure(reason, f"the new Pod can't be created: {cause}", may_pass=True, grace=CONTROLLER_DELAY)
-    if snapshot.missing_mount:
-        message = f"the new Pod can't mount a volume: {snapshot.missing_mount}"
+    if facts.placing.missing_mount:
+        message = f"the new Pod can't mount a volume: {facts.placing.missing_mount}"
         yield Failure(ObservationReason.START_FAILED, message, may_pass=True, grace=CLUSTER_DELAY)
 
 
-def _without_node(snapshot: Snapshot) -> Waiting | Impossible:
-    wait = snapshot.pod_wait
-    fit = snapshot.update_fit
-    is_coming = fit.room_can_be_made or is_queued(snapshot.turns)
+def _without_node(facts: Facts, turns: TurnOrders) -> Waiting | Impossible:
+    wait = facts.pod_wait
+    fit = facts.update_fit
+    is_coming = fit.room_can_be_made or is_queued(turns)
     if wait is None or wait.download:
         return Waiting(_no_node(fit.shortage or "no scheduler has placed it"), is_coming=is_coming)
     cause = _no_node(fit.shortage or wait.message, wait.cause)
-    outlook = Outlook.OCCUPIED if is_quota_full(_denial(snapshot)) else WAITS[wait.cause].outlook
+    outlook = Outlook.OCCUPIED if is_quota_full(_denial(facts)) else WAITS[wait.cause].outlook
     match outlook:
         case Outlook.COMING:
             return Waiting(cause, is_coming=True)
@@ -253,9 +246,5 @@ def _no_node(why: str, reason: str = WaitCause.UNSCHEDULABLE) -> Failure:
     return Failure(reason, f"the new Pod got no node: {why}", may_pass=True, grace=CLUSTER_DELAY)
 
 
-def _denial(snapshot: Snapshot) -> str:
-    return replica_failure(snapshot.objects.get(snapshot.plan.names.backend, {}))
-
-
-def _age(time: str | None, now: datetime) -> float:
-    return (now - (time_of(time) or now)).total_seconds()
+def _denial(facts: Facts) -> str:
+    return replica_failure(facts.deployment or {})

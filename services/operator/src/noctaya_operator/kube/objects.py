@@ -130,6 +130,11 @@ def time_of(text: object) -> datetime | None:
     return moment if moment.tzinfo else None
 
 
+def created_at(obj: Object, now: datetime) -> datetime:
+    """Read when a Pod or a node was created."""
+    return time_of(metadata_of(obj).get("creationTimestamp")) or now
+
+
 def condition_of(obj: Mapping[str, Any] | None, kind: str) -> Mapping[str, Any]:
     """A condition of an object, empty when it has none of that type."""
     status = (obj or {}).get("status")
@@ -143,3 +148,10 @@ def condition_of(obj: Mapping[str, Any] | None, kind: str) -> Mapping[str, Any]:
 def condition_holds(obj: Mapping[str, Any] | None, kind: str) -> bool:
     """Whether an object has a condition with the status True."""
     return condition_of(obj, kind).get("status") == "True"
+
+
+def changed_at(obj: Object, condition: str) -> float:
+    """Find the Unix time at which a condition last changed; the object's creation if it does not say."""
+    changed = time_of(condition_of(obj, condition).get("lastTransitionTime"))
+    moment = changed or time_of(metadata_of(obj).get("creationTimestamp"))
+    return moment.timestamp() if moment else 0.0

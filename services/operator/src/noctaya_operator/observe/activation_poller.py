@@ -21,9 +21,8 @@ from noctaya_api.gateway_services import ListedService, NotAServiceList, parse_s
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord
 from noctaya_service.process.supervisor import Supervisor
 
-from noctaya_operator.judge.outage import health_of
 from noctaya_operator.kube.objects import Key
-from noctaya_operator.observe.poller import Fetch, Poller, Unanswered, pod_url
+from noctaya_operator.observe.poller import Fetch, Poller, Unanswered, health_of, pod_url
 
 log = logging.getLogger(__name__)
 

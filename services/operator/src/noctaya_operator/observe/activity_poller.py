@@ -17,7 +17,7 @@ from noctaya_api.operations_port import operations_port
 from noctaya_service.process.supervisor import Supervisor
 from pydantic import ValidationError
 
-from noctaya_operator.decide.turns.contenders import Requests
+from noctaya_operator.facts.contenders import Requests
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of
 from noctaya_operator.kube.pods import address_of, is_ready
 from noctaya_operator.observe.poller import CONCURRENCY, ErrorStatus, Fetch, Poller, Unanswered, pod_url

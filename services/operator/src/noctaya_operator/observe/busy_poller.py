@@ -19,10 +19,9 @@ from noctaya_api.v1alpha1.llmservice_usage import COUNTED_GATEWAYS, UsageStatus
 from noctaya_service.process.supervisor import Supervisor
 from noctaya_service.usage.traffic import reading_of, unrecorded
 
-from noctaya_operator.judge.outage import health_of
+from noctaya_operator.facts.usage import BusyReading
 from noctaya_operator.kube.objects import Key
-from noctaya_operator.observe.poller import ErrorStatus, Fetch, Poller, Unanswered
-from noctaya_operator.snapshot import BusyReading
+from noctaya_operator.observe.poller import ErrorStatus, Fetch, Poller, Unanswered, health_of
 
 log = logging.getLogger(__name__)
 

@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
-from collections.abc import Callable, Collection, Sequence
-from dataclasses import replace
-from typing import Any, Final
+from collections.abc import Collection, Sequence
+from typing import Final
 
-from noctaya_operator.decide.download_site import (
+from noctaya_operator.facts.engine_nodes import (
     adapters_need_site,
-    choose_site,
+    downloading_node,
     engine_devices,
     needs_site,
     site_of,
     suits_engine,
     why_misplaced,
 )
-from noctaya_operator.decide.image_pull import downloading_node
-from noctaya_operator.decide.stranded import (
+from noctaya_operator.facts.facts import CacheFacts, NodeList
+from noctaya_operator.facts.objects import ServiceObjects
+from noctaya_operator.facts.stranded import (
     MARKER_GRACE,
     SELECTED_NODE,
     homes_of,
@@ -27,18 +26,16 @@ from noctaya_operator.decide.stranded import (
     seconds_without_weights,
     why_stranded,
 )
-from noctaya_operator.decide.update.staging import downloading_plan
-from noctaya_operator.judge.state import backend_state
 from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.errors import ApiError
+from noctaya_operator.kube.errors import ApiError, NotFound
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, deleting, key_of, uid_of
 from noctaya_operator.kube.pods import active, node_of
-from noctaya_operator.kube.resources import NODES, PERSISTENT_VOLUMES, PVCS, Resource
-from noctaya_operator.observe.pruning import keep_any_node, keep_volume
-from noctaya_operator.observe.read_cache import Entry, Read, ReadCache
+from noctaya_operator.kube.resources import NODES, PVCS
+from noctaya_operator.observe.node_reads import NodeReads, list_nodes
+from noctaya_operator.observe.pruning import keep_any_node
+from noctaya_operator.observe.read_cache import Rechecks
 from noctaya_operator.plan.download import JobState, job_state
-from noctaya_operator.plan.prewarm import DownloadSite
-from noctaya_operator.snapshot import Snapshot, pods_of, soonest
+from noctaya_operator.plan.service import ServicePlan
 
 log = logging.getLogger(__name__)
 
@@ -49,146 +46,124 @@ FRESH: Final = 1.0
 
 
 class CacheNodes:
-    """Finds where a download may run, and whether a cache was lost with its node."""
+    """Finds where a download could run, and whether a cache was lost with its node."""
 
     def __init__(self, client: KubeClient) -> None:
         self._client = client
-        self._reads = ReadCache()
-        self._reading = asyncio.Lock()
+        self._reads = NodeReads(client)
 
-    async def add_to(self, snapshot: Snapshot) -> Snapshot:
-        """Add the facts to a snapshot. A failed read never fails the pass, and never strands a cache."""
-        plan, backend = snapshot.plan, backend_state(snapshot)
+    async def read(self, service: ServiceObjects, rechecks: Rechecks) -> CacheFacts:
+        """Read the facts. A failed read never fails the pass, and never strands a cache."""
+        plan = service.plan
+        backend = service.backend
         claim = backend.claim if plan.cache is not None and plan.cache.access_mode is not None else None
-        download_waits = _unschedulable(pods_of(snapshot.job, snapshot.pods))
-        if needs_site(plan):
-            site = await self._site(snapshot, claim, waits=download_waits)
-            snapshot = replace(snapshot, plan=replace(plan, download_site=site))
-        if snapshot.update and (wanted := downloading_plan(snapshot)) and needs_site(wanted):
-            site = await self._site(replace(snapshot, plan=wanted), claim, waits=False)
-            update = replace(snapshot.update, wanted_plan=replace(wanted, download_site=site))
-            snapshot = replace(snapshot, update=update)
-        newest = downloading_plan(snapshot) or plan
-        if adapters_need_site(newest, backend.claim) and not node_of(backend.pods):
-            site = await self._site(replace(snapshot, plan=newest), backend.claim, waits=False)
-            snapshot = replace(snapshot, adapter_site=site)
-        if claim and not backend.serving and (download_waits or _unschedulable(backend.pods)):
-            stranded = await self._stranded(snapshot, claim)
-            snapshot = _again_in(replace(snapshot, stranded_cache=stranded), RECHECK)
-        if not backend.serving and _unschedulable(backend.pods):
-            snapshot = replace(snapshot, misplaced_cache=await self._misplaced(snapshot, claim))
-        if plan.node and not backend.serving and (devices := _unchecked_devices(snapshot)):
-            node = await self._get(NODES, plan.node, keep_any_node)
-            if node and never_had(node, devices, now=snapshot.now):
-                snapshot = replace(snapshot, node_lost=True)
-        if not backend.serving and job_state(snapshot.job) is JobState.COMPLETE:
-            snapshot = await self._with_emptied_node(snapshot)
-        if plan.names.image_pull_job not in snapshot.objects and (name := downloading_node(snapshot)):
-            snapshot = await self._with_pull(snapshot, name)
-        return _again_in(snapshot, RECHECK) if download_waits and needs_site(plan) else snapshot
+        download_waits = _unschedulable(service.job_pods)
+        replica_waits = _unschedulable(backend.pods) and not backend.serving
+        may_be_stranded = replica_waits or (download_waits and not backend.serving)
+        if (claim and may_be_stranded) or (download_waits and needs_site(plan)):
+            rechecks.append(RECHECK)
 
-    async def _with_pull(self, snapshot: Snapshot, node: str) -> Snapshot:
-        if suits_engine(snapshot.plan, await self._get(NODES, node, keep_any_node)):
-            return replace(snapshot, pull_on=node)
-        return _again_in(snapshot, RECHECK)  # a new node reports its devices late
-
-    async def _site(self, snapshot: Snapshot, claim: Object | None, *, waits: bool) -> DownloadSite | None:
-        plan, job = snapshot.plan, snapshot.job
-        # A Pod keeps its last condition while the volume is created for the node that it got.
-        provisioning = (
-            claim is not None
-            and SELECTED_NODE in annotations_of(claim)
-            and not claim["spec"].get("volumeName")
+        wanted = service.downloading_plan
+        places_download = needs_site(plan) and (not service.job or (download_waits and not _is_coming(claim)))
+        places_update = wanted is not None and needs_site(wanted) and not service.job_of(wanted)
+        places_adapters = adapters_need_site(wanted or plan, backend.claim) and not node_of(backend.pods)
+        max_age = RECHECK if service.job else FRESH
+        return CacheFacts(
+            for_download=await self._list(claim, max_age) if places_download else None,
+            for_update=await self._list(claim, FRESH) if places_update else None,
+            for_adapters=await self._list(backend.claim, FRESH) if places_adapters else None,
+            stranded=await self._stranded(service, claim) if claim and may_be_stranded else "",
+            misplaced=await self._misplaced(plan, claim) if replica_waits else "",
+            node_lost=await self._is_emptied(service, rechecks) or await self._is_node_lost(service),
+            pull_on=await self._node_for_pull(service, rechecks),
         )
-        if job is not None and (provisioning or not waits):
-            return site_of(plan, job)
-        nodes = await self._nodes(max_age=FRESH if job is None else RECHECK)
-        if nodes.value:
-            return choose_site(plan, nodes.value, await self._volumes(claim))
-        if job is not None:
-            return site_of(plan, job)
-        # The engine's resources lead to a right node without a list. Without the right to list, they would
-        # take an accelerator for every download.
-        return choose_site(plan, (), ()) if nodes.failed else None
 
-    async def _stranded(self, snapshot: Snapshot, claim: Object) -> str:
+    async def _list(self, claim: Object | None, max_age: float) -> NodeList:
+        nodes = await self._reads.all_nodes(max_age)
+        if not nodes.value:
+            return NodeList(has_failed=nodes.failed)
+        return NodeList(nodes.value, await self._reads.volumes_of(claim, RECHECK))
+
+    async def _node_for_pull(self, service: ServiceObjects, rechecks: Rechecks) -> str:
+        if service.names.image_pull_job in service.objects or not (name := downloading_node(service)):
+            return ""
+        if suits_engine(service.plan, (await self._reads.node(name, RECHECK)).value):
+            return name
+        rechecks.append(RECHECK)  # a new node reports its devices late
+        return ""
+
+    async def _stranded(self, service: ServiceObjects, claim: Object) -> str:
         """Say why no usable node can reach the claim. If it is then deleted, only fresh answers count."""
-        volumes = await self._volumes(claim)
+        volumes = await self._reads.volumes_of(claim, RECHECK)
         if deleting(claim) or not homes_of(claim, volumes):
             return ""
-        nodes = (await self._nodes(max_age=RECHECK)).value
-        devices, now = _unchecked_devices(snapshot), snapshot.now
-        why = why_stranded(claim, volumes, nodes, devices=devices, now=now) if nodes else ""
-        if not why or not snapshot.plan.service.spec.cache.replace_stranded:
+        nodes = (await self._reads.all_nodes(RECHECK)).value
+        devices = _unchecked_devices(service)
+        why = why_stranded(claim, volumes, nodes, devices=devices, now=service.now) if nodes else ""
+        if not why or not service.plan.service.spec.cache.replace_stranded:
             return why
         try:
             live = await self._client.get(PVCS, *key_of(claim))
-            nodes, _ = await self._list_nodes()
+            nodes, _ = await list_nodes(self._client)
         except ApiError as error:
             log.info("the claim %s is kept, because a read failed: %s", key_of(claim), error)
             return ""
-        return (
-            why_stranded(live, volumes, nodes, devices=devices, now=now)
-            if uid_of(live) == uid_of(claim)
-            else ""
-        )
+        is_same = uid_of(live) == uid_of(claim)
+        return why_stranded(live, volumes, nodes, devices=devices, now=service.now) if is_same else ""
 
-    async def _misplaced(self, snapshot: Snapshot, claim: Object | None) -> str:
-        plan = snapshot.plan
+    async def _misplaced(self, plan: ServicePlan, claim: Object | None) -> str:
         homes = {plan.node} if plan.node else set()
         if claim:
-            homes = homes_of(claim, await self._volumes(claim))
-        nodes = (await self._nodes(max_age=RECHECK)).value if homes else None
+            homes = homes_of(claim, await self._reads.volumes_of(claim, RECHECK))
+        nodes = (await self._reads.all_nodes(RECHECK)).value if homes else None
         return why_misplaced(plan, homes, nodes) if nodes else ""
 
-    async def _with_emptied_node(self, snapshot: Snapshot) -> Snapshot:
-        """Mark the weights as lost if a replica misses them on a node that joined after their download."""
-        for pod in snapshot.backend_pods:
-            if (waited := seconds_without_weights(pod, snapshot.now)) is None:
+    async def _is_node_lost(self, service: ServiceObjects) -> bool:
+        """Tell whether a Pod waits for a HostPath cache's node that has left, or never had its devices."""
+        name = service.plan.node
+        scheduled = (condition_of(pod, "PodScheduled").get("status") for pod in service.backend_pods)
+        if not name or "False" not in scheduled:
+            return False
+        try:
+            node = keep_any_node(await self._client.get(NODES, "", name))
+        except NotFound:
+            log.warning("node %s is gone with the weights of %s", name, key_of(service.service))
+            return True
+        except ApiError as error:
+            log.info("node %s can't be read: %s", name, error)
+            return False
+        return not service.backend.serving and never_had(node, _unchecked_devices(service), now=service.now)
+
+    async def _is_emptied(self, service: ServiceObjects, rechecks: Rechecks) -> bool:
+        """Tell whether a replica misses the weights on a node that joined after their download."""
+        if service.backend.serving or job_state(service.job) is not JobState.COMPLETE:
+            return False
+        for pod in service.backend_pods:
+            if (waited := seconds_without_weights(pod, service.now)) is None:
                 continue
             if waited < MARKER_GRACE:
-                snapshot = _again_in(snapshot, MARKER_GRACE - waited)
+                rechecks.append(MARKER_GRACE - waited)
             elif name := node_of([pod]):
-                node = await self._get(NODES, name, keep_any_node)
-                if node and joined_after(node, snapshot.job or {}):
-                    return replace(snapshot, node_lost=True)
-        return snapshot
-
-    async def _volumes(self, claim: Object | None) -> list[Object]:
-        """Read the claim's PersistentVolume; the list is empty without a volume that can be read."""
-        name = claim["spec"].get("volumeName") if claim else None
-        volume = await self._get(PERSISTENT_VOLUMES, name, keep_volume) if name else None
-        return [volume] if volume else []
-
-    async def _get(self, resource: Resource, name: str, keep: Callable[[Object], Object]) -> Object | None:
-        async def read() -> tuple[Object, int]:
-            return keep(await self._client.get(resource, "", name)), 1
-
-        found: Object | None = (await self._read(f"{resource.kind} {name}", read, max_age=RECHECK)).value
-        return found
-
-    async def _nodes(self, *, max_age: float) -> Entry:
-        return await self._read("nodes", self._list_nodes, max_age=max_age)
-
-    async def _list_nodes(self) -> tuple[Any, int]:
-        nodes = (await self._client.list_all(NODES, None, keep=keep_any_node)).items
-        return nodes, len(nodes)
-
-    async def _read(self, title: str, read: Read, *, max_age: float) -> Entry:
-        # A pass that found another's read under way would go on without its answer.
-        async with self._reading:
-            await self._reads.refresh({title: read}, max_age=max_age)
-            self._reads.forget_unwanted()
-            return self._reads[title]
+                node = (await self._reads.node(name, RECHECK)).value
+                if node and joined_after(node, service.job or {}):
+                    return True
+        return False
 
 
-def _unchecked_devices(snapshot: Snapshot) -> Collection[str]:
+def _is_coming(claim: Object | None) -> bool:
+    """Tell whether a volume is being created for the node that a Pod got, which still shows as waiting."""
+    return (
+        claim is not None and SELECTED_NODE in annotations_of(claim) and not claim["spec"].get("volumeName")
+    )
+
+
+def _unchecked_devices(service: ServiceObjects) -> Collection[str]:
     """Name the devices that a waiting replica needs, if its download was free to run on a node without them.
 
     The next download is not, so the weights can't be moved twice for this reason.
     """
-    plan, job = snapshot.plan, snapshot.job
-    waits = _unschedulable(snapshot.backend_pods)
+    plan, job = service.plan, service.job
+    waits = _unschedulable(service.backend_pods)
     return engine_devices(plan) if waits and job and needs_site(plan) and not site_of(plan, job) else ()
 
 
@@ -196,7 +171,3 @@ def _unschedulable(pods: Sequence[Object]) -> bool:
     return any(
         active(pod) and condition_of(pod, "PodScheduled").get("reason") == "Unschedulable" for pod in pods
     )
-
-
-def _again_in(snapshot: Snapshot, seconds: float) -> Snapshot:
-    return replace(snapshot, requeue_after=soonest(snapshot.requeue_after, seconds))

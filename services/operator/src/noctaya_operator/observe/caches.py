@@ -12,7 +12,7 @@ from typing import Any, Final
 from noctaya_api import names
 from noctaya_core.cluster.limit_ranges import Bounds, bounds_of
 
-from noctaya_operator.decide.turns.holdings import sharing_group
+from noctaya_operator.facts.usage import sharing_group
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.cache import IndexFunction
 from noctaya_operator.kube.client import KubeClient

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
+from collections.abc import Mapping
 
 from noctaya_api.conditions import StepReason
 from noctaya_core.cluster.dra import SelectorError, of_class, whole_request
 from noctaya_core.cluster.sharing import CLAIM_NAME
 
+from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, Forbidden, KindAbsent, NotFound
 from noctaya_operator.kube.objects import Object, key_of
@@ -17,9 +18,9 @@ from noctaya_operator.kube.resources import CLAIM_TEMPLATES, DEVICE_CLASSES
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.observe.caches import BY_SERVICE, OURS, service_of
 from noctaya_operator.observe.devices import read_devices
-from noctaya_operator.plan.accelerators import claimed_template
+from noctaya_operator.plan.accelerators import DeviceClaim, claimed_template
 from noctaya_operator.plan.error import PlanError, StepFailed
-from noctaya_operator.snapshot import Snapshot
+from noctaya_operator.watched import Watched
 
 
 class ClaimTemplates:
@@ -36,11 +37,11 @@ class ClaimTemplates:
         await self._needed.wait()
         await self.reflector.run()
 
-    async def of_service(self, snapshot: Snapshot) -> dict[ObjectRef, Object]:
+    async def of_service(self, watched: Watched, claim: DeviceClaim | None) -> dict[ObjectRef, Object]:
         """The cached templates of a service. Raises PlanError or StepFailed if it needs one in vain."""
-        key, claim = key_of(snapshot.service), snapshot.plan.device_claim
+        key = key_of(watched.service)
         if claim is None:
-            former = claimed_template(snapshot.objects.get(snapshot.plan.names.backend, {}))
+            former = claimed_template(watched.deployment or {})
             if former.startswith(f"{key.name}-{CLAIM_NAME}-"):
                 self._needed.set()  # to delete it after the rollout
         elif not self.reflector.synced.is_set() or self.reflector.absent:
@@ -49,20 +50,19 @@ class ClaimTemplates:
         cached = self.reflector.cache.by_index(BY_SERVICE, str(key))
         return {ObjectRef(CLAIM_TEMPLATES, key_of(template)): template for template in cached}
 
-    async def with_whole_devices(self, snapshot: Snapshot) -> Snapshot:
-        """Plan what a missing template must ask for to get whole devices. Raises StepFailed."""
-        claim = snapshot.plan.device_claim
-        if claim is None or claim.capacity or claim.template in snapshot.objects:
-            return snapshot
+    async def whole_devices(self, service: ServiceObjects) -> Mapping[str, int]:
+        """Read what a missing template must ask for to get whole devices. Raises StepFailed."""
+        claim = service.plan.device_claim
+        if claim is None or claim.capacity or claim.template in service.objects:
+            return {}
         try:
             device_class = await self._client.get(DEVICE_CLASSES, "", claim.device_class)
             devices, _ = await read_devices(self._client)
-            whole = whole_request(of_class(device_class, list(devices.values())))
+            return whole_request(of_class(device_class, list(devices.values())))
         except (Forbidden, NotFound, SelectorError):
-            return snapshot  # `noctaya doctor` reports each of these
+            return {}  # `noctaya doctor` reports each of these
         except ApiError as error:
             raise StepFailed(StepReason.DEVICE_CLAIM, claim.template, error) from error
-        return replace(snapshot, plan=replace(snapshot.plan, device_claim=replace(claim, whole=whole)))
 
     async def _check_access(self, template: ObjectRef) -> None:
         try:

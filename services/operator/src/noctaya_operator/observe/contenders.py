@@ -13,21 +13,13 @@ from noctaya_api import names
 from noctaya_core.turns import Turn
 from noctaya_core.turns.messages import turn_id
 
-from noctaya_operator.decide.turns.contenders import (
-    NO_TURNS,
-    Observed,
-    Policy,
-    changed_at,
-    gone_by,
-    policy_of,
-    warm_at,
-)
-from noctaya_operator.decide.turns.room import lacks_room, pod_of_template
+from noctaya_operator.facts.contenders import NO_TURNS, Observed, Policy, gone_by, policy_of, warm_at
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import (
     Key,
     Object,
     annotations_of,
+    changed_at,
     condition_of,
     deleting,
     key_of,
@@ -38,7 +30,8 @@ from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.plan.autoscaling import asked_gateway
-from noctaya_operator.snapshot import engines
+from noctaya_operator.room.accounts import lacks_room, pod_of_template
+from noctaya_operator.watched import engines
 
 RECREATION_SECONDS: Final = 15.0
 """Seconds in which a service gets its Pod again after it was deferred. It keeps its place meanwhile."""

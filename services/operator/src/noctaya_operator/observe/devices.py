@@ -9,19 +9,6 @@ from typing import Final
 
 from noctaya_core.cluster.dra import MEMORY, Device, devices_of, selectors_of
 
-from noctaya_operator.decide.turns.room_claims import (
-    Accounts,
-    Allocation,
-    Claim,
-    Claims,
-    DevicePools,
-    Wanted,
-    claim_keys,
-    claim_of,
-    device_class_of,
-)
-from noctaya_operator.decide.turns.room_pods import FOREIGN
-from noctaya_operator.decide.turns.room_quotas import Quota, quota_of
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.resources import (
@@ -35,6 +22,19 @@ from noctaya_operator.kube.resources import (
 )
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.read_cache import RETRY_AFTER, Read, ReadCache
+from noctaya_operator.room.claims import (
+    Accounts,
+    Allocation,
+    Claim,
+    Claims,
+    DevicePools,
+    Wanted,
+    claim_keys,
+    claim_of,
+    device_class_of,
+)
+from noctaya_operator.room.pods import FOREIGN
+from noctaya_operator.room.quotas import Quota, quota_of
 
 DEVICES_MAX_AGE: Final = 600.0
 """Seconds for which the usage ledger goes by the same sizes of devices."""

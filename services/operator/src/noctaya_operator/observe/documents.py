@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from noctaya_operator.cluster.model_names import EMPTY_SHARD, NameClaims, Rival, ShardSummary, summarize
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import SERVICES
@@ -33,7 +34,6 @@ from noctaya_operator.render.shards import (
     without_growth,
     without_room,
 )
-from noctaya_operator.report.model_names import EMPTY_SHARD, NameClaims, Rival, ShardSummary, summarize
 
 DELIVERY_TIMEOUT: Final = 60.0
 """Seconds after which documents count as delivered to a Pod that can't be asked; no kubelet needs longer."""

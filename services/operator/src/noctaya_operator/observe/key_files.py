@@ -18,7 +18,7 @@ from noctaya_api.gateway_services import ListedService, NotAServiceList, parse_s
 from noctaya_operator.kube.objects import Key, Object, labels_of
 from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.observe.poller import ErrorStatus, Poller, Unanswered, pod_url
-from noctaya_operator.snapshot import operations_addresses
+from noctaya_operator.watched import operations_addresses
 
 INTERVAL: Final = 60.0
 """Seconds between two rounds. A kubelet refreshes the files of a Secret about as often."""

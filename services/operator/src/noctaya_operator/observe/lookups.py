@@ -9,7 +9,6 @@ import asyncio
 import logging
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime
 from functools import partial
 from typing import Final
 
@@ -18,15 +17,17 @@ from noctaya_api.v1alpha1.llmservice_status import EngineFailure
 from noctaya_core.engine.errors import LOG_IS_GONE, MAX_LOG, known_cause
 from noctaya_core.standby.plan import pod_security_problem
 
-from noctaya_operator.judge.engine_failure import Crash, engine_failure, last_crash
+from noctaya_operator.cluster.crashes import Crash, engine_failure, last_crash
+from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.errors import ApiError, BadRequest, Forbidden, NotFound
-from noctaya_operator.kube.objects import Key, Object, condition_of, key_of, labels_of, metadata_of, uid_of
-from noctaya_operator.kube.pods import container_runs, is_ready
+from noctaya_operator.kube.errors import ApiError, BadRequest, Forbidden
+from noctaya_operator.kube.objects import Key, Object, key_of, labels_of, uid_of
+from noctaya_operator.kube.pods import active, container_runs, is_ready
 from noctaya_operator.kube.resources import EVENTS, NAMESPACES, NODES
 from noctaya_operator.observe.devices import ClaimedDevices
 from noctaya_operator.observe.pruning import keep_node
-from noctaya_operator.observe.read_cache import RETRY_AFTER, ReadCache
+from noctaya_operator.observe.read_cache import RETRY_AFTER, ReadCache, Rechecks
+from noctaya_operator.plan.download import JobState, job_state
 
 log = logging.getLogger(__name__)
 
@@ -158,31 +159,17 @@ class Lookups:
                     del self._pulled[next(iter(self._pulled))]
         return {key_of(pod).name: time for pod in pods if (time := self._pulled.get(uid_of(pod)))}
 
-    async def job_denial(self, job: Object | None, *, now: datetime) -> tuple[str, float | None]:
-        """Why a running Job has no Pod (a quota, an admission plugin), and seconds until the next look."""
-        if job is None:
-            return "", None
-        created = metadata_of(job).get("creationTimestamp")
-        age = (now - datetime.fromisoformat(created)).total_seconds() if created else 0.0
-        if age < JOB_START_GRACE:
-            return "", JOB_START_GRACE - age
+    async def job_denial(self, service: ServiceObjects, rechecks: Rechecks) -> str:
+        """Read why a running prewarm Job has no Pod, as with a quota; empty if it has one."""
+        job = service.job
+        if job is None or job_state(job) is not JobState.RUNNING or any(map(active, service.job_pods)):
+            return ""
+        if (age := service.age_of(job)) < JOB_START_GRACE:
+            rechecks.append(JOB_START_GRACE - age)
+            return ""
+        rechecks.append(min(LONGEST, max(SHORTEST, age / 4)))
         _, note = await self._last_event(job, "FailedCreate")
-        return note.removeprefix("Error creating: "), min(LONGEST, max(SHORTEST, age / 4))
-
-    async def node_lost(self, node: str, pods: Sequence[Object]) -> bool:
-        """Whether unschedulable Pods are tied to a node that has left the cluster."""
-        if not node or all(condition_of(pod, "PodScheduled").get("status") != "False" for pod in pods):
-            return False
-        try:
-            await self._client.get(NODES, "", node)
-        except NotFound:
-            log.warning(
-                "node %s is gone with the weights of %s; they are downloaded anew", node, key_of(pods[0])
-            )
-            return True
-        except ApiError as error:
-            log.info("node %s can't be read: %s", node, error)
-        return False
+        return note.removeprefix("Error creating: ")
 
     async def _last_event(self, obj: Object, reason: str) -> tuple[str, str]:
         """Time and note of the newest Event with this reason; both empty when there is none."""

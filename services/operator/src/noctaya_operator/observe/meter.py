@@ -7,19 +7,19 @@ up to a time before which no later pass can book anything differently.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Final, TypeVar
+from typing import Final
 
 from noctaya_api import names
 from noctaya_api.gateway_services import ListedService
+from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.llmservice_usage import UsageAmounts, UsageStatus
 from noctaya_service.process.supervisor import Supervisor
 from noctaya_service.usage.ledger import CLOCK_JUMP, Totals, totals
+from noctaya_service.usage.traffic import creation_time
 
-from noctaya_operator.decide.turns.holdings import placed, sharing_group
-from noctaya_operator.decide.turns.room_claims import device_class_of
-from noctaya_operator.decide.usage import counts_due, has_traffic, write_due
+from noctaya_operator.facts.usage import UsageFacts, counts_due, has_traffic, placed, sharing_group, write_due
 from noctaya_operator.kinds import INFERENCE_RUNTIMES
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of
 from noctaya_operator.kube.pods import node_of
@@ -28,11 +28,11 @@ from noctaya_operator.observe.busy_poller import Answers, BusyPoller
 from noctaya_operator.observe.caches import BY_SHARED_DEVICE, Caches
 from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.poller import Fetch, pod_url
-from noctaya_operator.observe.read_cache import RETRY_AFTER
+from noctaya_operator.observe.read_cache import RETRY_AFTER, Rechecks
 from noctaya_operator.plan.autoscaling import last_active
-from noctaya_operator.snapshot import FrontendSnapshot, UsageFacts, operations_addresses, soonest
+from noctaya_operator.room.claims import device_class_of
+from noctaya_operator.watched import Watched, operations_addresses
 
-S = TypeVar("S", bound=FrontendSnapshot)
 _OVERDUE: Final = timedelta(minutes=1)
 """A Pod that is still terminating this long after its grace period is on a lost node, and is not asked."""
 
@@ -97,27 +97,31 @@ class Meter:
         self._accounts.pop(service, None)
         self._poller.forget(service)
 
-    async def add_to(self, snapshot: S) -> S:
-        """The snapshot with ledger facts and replicas' health. Metrics stand still until `stored`."""
-        key, pods = key_of(snapshot.service), placed(snapshot.pods)
+    async def read(self, watched: Watched, shared: LLMGateway | None, rechecks: Rechecks) -> UsageFacts:
+        """Read the facts for the ledger, and the replicas' health. Metrics stand still until `stored`."""
+        key, pods = key_of(watched.service), placed(watched.pods)
         wanted = {node_of([pod]) for pod in pods if pod["spec"].get("devices") and not device_class_of(pod)}
         nodes, failed = await self._lookups.nodes(wanted) if wanted else ({}, False)
         claimed, unread = await self._lookups.devices.parts(pods)
-        account = self._account(snapshot.service)
-        account.created = snapshot.created
-        before = snapshot.status.usage or account.usage
-        gateways = dict(self._gateways(snapshot))
-        account.urls = sorted(url for url, pod in gateways.items() if not _overdue(pod, snapshot.now))
+        account = self._account(watched.service)
+        account.created = creation_time(watched.service)
+        before = watched.status.usage or account.usage
+        gateways = dict(self._gateways(watched, shared))
+        account.urls = sorted(url for url, pod in gateways.items() if not _overdue(pod, watched.now))
         account.leaving = [url for url in account.urls if deleting(gateways[url])]
         account.stopping = bool(account.leaving) or any(map(deleting, pods))
         account.shown_until = self._horizon(key)
-        awaited = account.resumed and before is not None and self._resume(snapshot, before)
+        awaited = account.resumed and before is not None and self._resume(watched, before)
         answers = self._poller.answers(key)
         runtimes = {labels_of(pod)[names.LABEL_RUNTIME] for pod in pods}
         by_group = self._caches.reflectors[PODS].cache.by_index
         now, wall = self._time(key), self._now()
         as_of = datetime.fromisoformat(before.as_of) if before else now
-        facts = UsageFacts(
+        account.health = _health(answers, account.leaving)
+        if failed or unread:
+            rechecks.append(RETRY_AFTER)
+        return UsageFacts(
+            health=account.health,
             remembered=account.usage,
             now=now,
             jumped_to=wall if abs(wall - max(now, as_of)) > CLOCK_JUMP else None,
@@ -136,15 +140,6 @@ class Meter:
             resumed=account.resumed,
             watched_until=self._watched_until,
             awaits_gateways=awaited and (answers is None or answers.asked is None),
-        )
-        retry = RETRY_AFTER if failed or unread else None
-        account.health = _health(answers, account.leaving)
-        return replace(
-            snapshot,
-            usage=facts,
-            # The gateways of a resident are also asked while it sleeps.
-            gateway_health=account.health if snapshot.listed_services is None else snapshot.listed_services,
-            requeue_after=soonest(snapshot.requeue_after, retry),
         )
 
     def stored(self, service: Key, usage: UsageStatus | None, facts: UsageFacts) -> None:
@@ -180,10 +175,10 @@ class Meter:
             self._accounts[key] = _Account(uid=uid_of(service), created=self._now(), origin=origin)
         return self._accounts[key]
 
-    def _gateways(self, snapshot: FrontendSnapshot) -> Iterator[tuple[str, Object]]:
+    def _gateways(self, watched: Watched, shared: LLMGateway | None) -> Iterator[tuple[str, Object]]:
         """The service's running gateway Pods, terminating ones too, each after the URL of its usage page."""
-        key, shared = key_of(snapshot.service), snapshot.plan.placement.gateway
-        pods = {"": [pod for pod in snapshot.pods if labels_of(pod).get(names.LABEL_GATEWAY) == key.name]}
+        key = key_of(watched.service)
+        pods = {"": watched.labelled_pods(names.LABEL_GATEWAY)}
         if shared is not None:
             gateway = Key(key.namespace, shared.name)
             pods[f"?service={key}"] = [*self._caches.of_gateway(PODS, gateway, label=names.LABEL_GATEWAY)]
@@ -203,10 +198,10 @@ class Meter:
             return self._time(service)
         return account.quiet_until or datetime.fromisoformat(account.usage.as_of)
 
-    def _resume(self, snapshot: FrontendSnapshot, before: UsageStatus) -> bool:
+    def _resume(self, watched: Watched, before: UsageStatus) -> bool:
         """Ask the gateways if the service was awake or in demand while no operator ran; True if so."""
-        key, as_of = key_of(snapshot.service), datetime.fromisoformat(before.as_of)
-        account, active = self._accounts[key], last_active(snapshot.scaled_object)
+        key, as_of = key_of(watched.service), datetime.fromisoformat(before.as_of)
+        account, active = self._accounts[key], last_active(watched.scaled_object)
         account.usage = _without_history(before)
         demanded = active is not None and active > max(as_of, self._watched_until or as_of)
         if not demanded and not before.replicas.idle:

@@ -15,12 +15,6 @@ from contextlib import aclosing
 from functools import partial
 from typing import Any, Final
 
-from noctaya_operator.decide.turns.room import ClusterRoom
-from noctaya_operator.decide.turns.room_claims import Wanted, device_class_of
-from noctaya_operator.decide.turns.room_nodes import Candidates, Load, NodePools, load_of
-from noctaya_operator.decide.turns.room_pods import FOREIGN, MEMORY, is_own_download, is_replica
-from noctaya_operator.decide.turns.room_quotas import Quota, may_await_quota, quota_of
-from noctaya_operator.decide.turns.room_requests import Request, accelerators_of, kueue_queue, request_of
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.pods import finished
@@ -38,6 +32,12 @@ from noctaya_operator.observe.caches import Caches, service_of
 from noctaya_operator.observe.devices import DeviceReader
 from noctaya_operator.observe.queues import QueueReader
 from noctaya_operator.observe.read_cache import ReadCache
+from noctaya_operator.room.accounts import ClusterRoom
+from noctaya_operator.room.claims import Wanted, device_class_of
+from noctaya_operator.room.nodes import Candidates, Load, NodePools, load_of
+from noctaya_operator.room.pods import FOREIGN, MEMORY, is_own_download, is_replica
+from noctaya_operator.room.quotas import Quota, may_await_quota, quota_of
+from noctaya_operator.room.requests import Request, accelerators_of, kueue_queue, request_of
 
 log = logging.getLogger(__name__)
 

@@ -1,35 +1,32 @@
-"""Takes the snapshot that a pass starts from.
+"""Reads the facts of a pass, and decides nothing.
 
-The caches are read at one moment, and the plan is made on the way. Once the reconciler has added the next
-step between gateways, the plan says which other facts matter; those are read from the API server. A service
-at rest with one gateway and its own cache costs no request.
+The caches are read at one moment. The intent then says which other facts matter, and those are read from the
+API server. A service at rest with one gateway and its own cache costs no request.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, fields
 from datetime import datetime
-from typing import TypeVar
+from typing import Any, NamedTuple
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
 from noctaya_api.turn_limits import RENEW_SECONDS
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
+from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
-from noctaya_operator.decide.update.choice import UpdateRefused
-from noctaya_operator.decide.update.gateways import changing_names
-from noctaya_operator.decide.update.jobs import with_jobs
-from noctaya_operator.decide.update.pods import abandoned_pods
-from noctaya_operator.decide.update.staging import downloading_plan, foreign_claims
-from noctaya_operator.judge.conditions import stored_status
-from noctaya_operator.judge.diagnose import refusal
-from noctaya_operator.judge.replica_download import downloading_pods
-from noctaya_operator.judge.state import backend_state
+from noctaya_operator.cluster.conditions import stored_status
+from noctaya_operator.cluster.crashes import failed_to_start
+from noctaya_operator.facts.facts import Facts, FrontendFacts, NodeList, without_failed_update
+from noctaya_operator.facts.objects import ServiceObjects
+from noctaya_operator.facts.replica_download import downloading_pods, replica_downloads
+from noctaya_operator.intent.intent import Intent
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
-from noctaya_operator.kube.objects import Key, Object, controlled_by, key_of, labels_of
+from noctaya_operator.kube.objects import Key, Object, key_of, labels_of
 from noctaya_operator.kube.pods import active, address_of, container_runs, ip_of, node_of
 from noctaya_operator.kube.resources import ENDPOINT_SLICES, HPAS, PODS, PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
@@ -43,41 +40,42 @@ from noctaya_operator.observe.lookups import Lookups
 from noctaya_operator.observe.lost_nodes import LostNodes
 from noctaya_operator.observe.meter import Meter
 from noctaya_operator.observe.name_survey import NameSurvey
-from noctaya_operator.observe.planner import Planner
 from noctaya_operator.observe.pod_waits import PodWaits
 from noctaya_operator.observe.probe_poller import ProbePoller
 from noctaya_operator.observe.progress_poller import ProgressPoller
+from noctaya_operator.observe.read_cache import Rechecks
 from noctaya_operator.observe.shared_gateways import SharedGateways
-from noctaya_operator.observe.stops import Stops
-from noctaya_operator.observe.trials import Trials
 from noctaya_operator.observe.update_fits import UpdateFits
 from noctaya_operator.ownership import service_of_weights
-from noctaya_operator.plan.adapter_record import stored_record
 from noctaya_operator.plan.download import JobState, Report, job_state
-from noctaya_operator.plan.error import PlanError, StepFailed
+from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
-from noctaya_operator.plan.refused import UNKNOWN_ENGINE, plan_refused
+from noctaya_operator.plan.refused import UNKNOWN_ENGINE
+from noctaya_operator.plan.revision import changing_names, foreign_claims
+from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.plan.turns import TurnOrders
 from noctaya_operator.render.demand_auth import new_demand_token
-from noctaya_operator.report.update import without_failed_update
-from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, operations_addresses, pods_of, soonest
+from noctaya_operator.watched import Watched, operations_addresses, pods_of, soonest
 
 SLICE_SERVICE = "kubernetes.io/service-name"
 """Label of an EndpointSlice that names its Service."""
 
 MULTI_NODE_MODES = frozenset({"ReadWriteMany", "ReadOnlyMany"})
 
-S = TypeVar("S", bound=FrontendSnapshot)
+
+class _AgentAnswer(NamedTuple):
+    in_job: Report | None = None
+    in_replica: Report | None = None
+    in_update: Report | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
 class Observer:
-    """The sources of a snapshot."""
+    """The sources of the facts."""
 
     caches: Caches
     live: LiveObjects
     claim_templates: ClaimTemplates
-    planner: Planner
     lookups: Lookups
     lost_nodes: LostNodes
     cache_nodes: CacheNodes
@@ -90,117 +88,16 @@ class Observer:
     probes: ProbePoller
     key_files: OwnKeyFiles
     gateways: SharedGateways
-    stops: Stops
-    trials: Trials
     meter: Meter
-    turns: Callable[[Key], TurnOrders]
     now: Callable[[], datetime]
 
-    def from_caches(self, service: Object) -> Snapshot:
-        """The cached facts about a service. Raises PlanError when its spec or its runtime can't work."""
-        key, now, status = key_of(service), self.now(), stored_status(LLMServiceStatus, service)
-        refs, pods = ObjectNames(service=key.name, namespace=key.namespace), self.caches.of_service(PODS, key)
-        job, backend = self.live.cached(refs.prewarm_job), self.live.cached(refs.backend)
-        second = self.live.cached(refs.spare_job)
-        adapters = stored_record(self.live.cached(refs.adapter_record))
-        choice = self.planner.plan(
-            service,
-            status,
-            job=job,
-            second_job=second,
-            backend=backend,
-            pods=pods,
-            now=now,
-            adapters=adapters,
-        )
-        update = choice.update
-        if isinstance(choice.plan, PlanError):
-            raise UpdateRefused(choice.plan, update) if update else choice.plan
-        status = without_failed_update(status, update.status if update else None)
-        snapshot = self._snapshot(Snapshot, service, choice.plan, status, now)
-        claimed = changing_names(update) | {variant.name for variant in choice.plan.service.spec.variants}
-        membership = self.gateways.with_taken_names(snapshot.membership, key, claimed)
-        snapshot = with_jobs(replace(snapshot, update=update, membership=membership))
-        return replace(snapshot, abandoned=abandoned_pods(snapshot))
-
-    async def complete(self, cached: Snapshot) -> Snapshot:
-        """The snapshot with the facts that no cache holds. Raises StepFailed when a read is refused."""
-        if not cached.keda_installed:
-            return cached
-        if templates := await self.claim_templates.of_service(cached):
-            cached = replace(cached, objects={**cached.objects, **templates})
-        key, plan, backends = key_of(cached.service), cached.plan, cached.backend_pods
-        objects = {**cached.objects, **await self._uncached(cached)}
-        claim = objects.get(plan.shared_claim) if plan.shared_claim else None
-        owner = service_of_weights(claim or {})
-        job = cached.job if job_state(cached.job) is JobState.RUNNING else None
-        downloaders = list(filter(active, pods_of(job, cached.pods)))
-        denial, ask_again = await self.lookups.job_denial(None if downloaders else job, now=cached.now)
-        snapshot = await self.claim_templates.with_whole_devices(self._with_gateways(cached, objects))
-        replicas = downloading_pods(backends) if plan.replicas_download and not downloaders else []
-        # The poller follows one agent of a service, and the download that requests wait for goes first.
-        follows_update = downloading_plan(cached) is not None and not downloaders and not replicas
-        updaters = list(filter(active, pods_of(objects.get(plan.names.spare_job), cached.pods)))
-        snapshot = replace(
-            snapshot,
-            growing_classes=self.caches.growing_classes(),
-            claim_owner=owner if self.caches.get(LLM_SERVICES, Key(key.namespace, owner)) else "",
-            node_lost=await self.lookups.node_lost(plan.node, backends),
-            namespace_labels=await self.lookups.namespace_labels(key.namespace)
-            if plan.serving.standby
-            else {},
-            images_pulled=await self.lookups.images_pulled(backends),
-            failure=await self.lookups.engine_failure(backends),
-            job_refusal=f"Job {key_of(job).name} can't create its Pod: {refusal(denial)[1]}"
-            if job and denial
-            else None,
-            job_denial=denial,
-            probe_facts=self.probes.facts(key),
-            replica_removed=self.removals.last(key),
-            volume_contested=await self._volume_contested(cached),
-            download=None if replicas or follows_update else self._download(key, downloaders),
-            update_download=self._download(key, updaters) if follows_update else None,
-            replica_download=self._replica_download(key, replicas[0]) if replicas else None,
-            # The gateways' notice of a replica's download has to be renewed.
-            requeue_after=soonest(ask_again, snapshot.requeue_after, RENEW_SECONDS if replicas else None),
-        )
-        snapshot = await self.cache_nodes.add_to(snapshot)
-        snapshot = await self.pod_waits.add_to(snapshot)
-        snapshot = await self.update_fits.add_to(snapshot)
-        snapshot = self.trials.add_to(snapshot)
-        return await self.meter.add_to(await self.lost_nodes.add_to(snapshot))
-
-    def frontend_from_caches(self, service: Object) -> FrontendSnapshot:
-        """The cached facts about the frontend of a refused service."""
-        key, now = key_of(service), self.now()
-        ours = {ref: obj for ref, obj in self._cached_objects(key).items() if controlled_by(obj, service)}
-        _, document = self.gateways.document(service)
-        plan = plan_refused(service, ours, document, defaults=self.planner.defaults, now=now)
+    def watched(self, service: Object) -> Watched:
+        """Read the caches, all at one moment."""
+        key = key_of(service)
+        caches = self.caches
+        named = ObjectNames(service=key.name, namespace=key.namespace)
         status = stored_status(LLMServiceStatus, service)
-        return self._snapshot(FrontendSnapshot, service, plan, status, now)
-
-    async def complete_frontend(self, cached: FrontendSnapshot) -> FrontendSnapshot:
-        """The snapshot with the facts that no cache holds. What can't be read counts as absent."""
-        cached = self.trials.add_to(cached)
-        if cached.plan.engine == UNKNOWN_ENGINE:
-            # It gets no objects, so it does not move.
-            return await self.meter.add_to(replace(cached, requeue_after=None))
-        answers = await self._fetch(await self._uncached_refs(cached))
-        found = {ref: answer for ref, answer in answers.items() if isinstance(answer, dict)}
-        return await self.meter.add_to(self._with_gateways(cached, {**cached.objects, **found}))
-
-    def _cached_objects(self, service: Key) -> dict[ObjectRef, Object]:
-        named = ObjectNames(service=service.name, namespace=service.namespace)
-        return {ref: obj for ref in named.all() if (obj := self.live.cached(ref)) is not None}
-
-    def _snapshot(
-        self, kind: type[S], service: Object, plan: FrontendPlan, status: LLMServiceStatus, now: datetime
-    ) -> S:
-        """The facts in the caches that every pass needs."""
-        key, named, caches = key_of(service), plan.names, self.caches
-        if bounds := caches.bounds(key.namespace):
-            plan = replace(plan, pod_templates=replace(plan.pod_templates, bounds=bounds))
-        objects = self._cached_objects(key)
+        objects = {ref: obj for ref in named.all() if (obj := self.live.cached(ref)) is not None}
         scaler_answers = any(
             endpoints["readyEndpoints"]
             and labels_of(endpoints).get(SLICE_SERVICE) == named.scaler_service.key.name
@@ -209,12 +106,10 @@ class Observer:
         )
         hpa_name = (objects.get(named.scaled_object, {}).get("status") or {}).get("hpaName")
         pods = caches.of_service(PODS, key)
-        snapshot = kind(
-            now=now,
+        return Watched(
+            now=self.now(),
             service=service,
-            plan=plan,
             status=status,
-            demand_token=new_demand_token(),
             objects=objects,
             pods=pods,
             hpa=caches.get(HPAS, Key(key.namespace, str(hpa_name or named.hpa_name))),
@@ -222,31 +117,132 @@ class Observer:
             scaler_answers=scaler_answers,
             storage_classes=caches.storage_classes(),
             own_keys_unreadable=self.key_files.are_unreadable(key, pods),
+            bounds=caches.bounds(key.namespace),
             membership=self.gateways.membership(service, status),
-            turns=self.turns(key),
-        )
-        return self.stops.add_to(snapshot)
-
-    def _with_gateways(self, cached: S, objects: Mapping[ObjectRef, Object]) -> S:
-        """The snapshot with these objects, and with what its gateways have reported."""
-        key, gateways = key_of(cached.service), operations_addresses(cached.gateway_pods)
-        return replace(
-            cached,
-            objects=objects,
-            activations=self.activations.listed(key),
-            listed_services=self.activations.services(key),
-            open_activations={ip: self.activations.in_progress(key, ip, port) for ip, port in gateways},
         )
 
-    async def _uncached(self, cached: Snapshot) -> dict[ObjectRef, Object]:
-        """What no cache holds: Secrets, and other people's objects under names that the service needs."""
-        steps = await self._uncached_refs(cached)
-        if cached.plan.shared_claim is not None:
-            steps[cached.plan.shared_claim] = StepReason.CACHE
-        steps |= dict.fromkeys(foreign_claims(cached), StepReason.CACHE)
-        if downloading_plan(cached) and cached.plan.names.spare_job not in cached.objects:
-            steps[cached.plan.names.spare_job] = StepReason.APPLY_PREWARM_JOB
-        objects = {}
+    async def facts(self, watched: Watched, intent: Intent[ServicePlan], turns: TurnOrders) -> Facts:
+        """Read all that the intended revision depends on. Raises StepFailed when a read is refused."""
+        key = key_of(watched.service)
+        plan = intent.plan
+        lookups = self.lookups
+        rechecks: Rechecks = []
+        claimed = changing_names(intent.update) | {variant.name for variant in plan.service.spec.variants}
+        taken_names = self.gateways.taken_names(watched.membership, key, claimed)
+        service = await self._objects(watched, intent)
+        if not watched.keda_installed:
+            return Facts(**_values(service), demand_token="")  # nothing is written, so no more is read
+
+        denial = await lookups.job_denial(service, rechecks)
+        of_gateways = self._of_gateways(watched)
+        whole_devices = await self.claim_templates.whole_devices(service)
+        namespace_labels = await lookups.namespace_labels(key.namespace) if plan.serving.standby else {}
+        images_pulled = await lookups.images_pulled(service.backend_pods)
+        failure = await lookups.engine_failure(service.backend_pods)
+        probe = self.probes.facts(key)
+        volume_contested = await self._volume_contested(service)
+        of_agent = self._of_agent(service, rechecks)
+        cache = await self.cache_nodes.read(service, rechecks)
+        placing = await self.pod_waits.read(
+            service, rechecks, turns=turns, misplaced=cache.misplaced, denial=denial
+        )
+        update_fit = await self.update_fits.read(service, placing.wait)
+        unready = await self.lost_nodes.unready(service, rechecks)
+        may_move = any(unready.values()) or any(map(failed_to_start, service.backend_pods))
+        other_nodes = await self.lost_nodes.others(service) if may_move else NodeList()
+        usage = await self.meter.read(service, plan.placement.gateway, rechecks)
+        owner = service_of_weights(service.objects.get(plan.shared_claim, {})) if plan.shared_claim else ""
+        return Facts(
+            **_values(service),
+            **of_gateways,
+            demand_token=new_demand_token(),
+            turn_orders=turns,
+            taken_names=taken_names,
+            usage=usage,
+            placing=placing,
+            failure=failure,
+            probe=probe,
+            update_fit=update_fit,
+            unready_nodes=unready,
+            other_nodes=other_nodes,
+            namespace_labels=namespace_labels,
+            whole_devices=whole_devices,
+            replica_removed=self.removals.last(key),
+            images_pulled=images_pulled,
+            cache=cache,
+            growing_classes=self.caches.growing_classes(),
+            claim_owner=owner if self.caches.get(LLM_SERVICES, Key(key.namespace, owner)) else "",
+            volume_contested=volume_contested,
+            download=of_agent.in_job,
+            update_download=of_agent.in_update,
+            replica_downloads=list(replica_downloads(service, of_agent.in_replica)),
+            job_denial=denial,
+            requeue_after=soonest(intent.move.requeue_after, turns.requeue_after, *rechecks),
+        )
+
+    async def frontend_facts(
+        self, watched: Watched, intent: Intent[FrontendPlan], turns: TurnOrders
+    ) -> FrontendFacts:
+        """Read what the frontend of a refused service depends on. What can't be read counts as absent."""
+        plan = intent.plan
+        rechecks: Rechecks = []
+        values = _values(watched)
+        next_step_in = None
+        if plan.engine != UNKNOWN_ENGINE:  # otherwise it gets no objects, and so does not move
+            answers = await self._fetch(await self._uncached_refs(watched, plan))
+            found = {ref: answer for ref, answer in answers.items() if isinstance(answer, dict)}
+            values |= {"objects": {**watched.objects, **found}, **self._of_gateways(watched)}
+            next_step_in = soonest(intent.move.requeue_after, turns.requeue_after)
+        usage = await self.meter.read(watched, plan.placement.gateway, rechecks)
+        return FrontendFacts(
+            **values,
+            plan=plan,
+            demand_token=new_demand_token(),
+            turn_orders=turns,
+            usage=usage,
+            requeue_after=soonest(next_step_in, *rechecks),
+        )
+
+    def forget(self, service: Key) -> None:
+        """Stop following a service that is gone."""
+        for source in (
+            self.meter,
+            self.key_files,
+            self.probes,
+            self.progress,
+            self.activations,
+            self.gateways,
+        ):
+            source.forget(service)
+
+    async def _objects(self, watched: Watched, intent: Intent[ServicePlan]) -> ServiceObjects:
+        uncached = await self._uncached(watched, intent) if watched.keda_installed else {}
+        values = _values(watched)
+        values["objects"] = {**watched.objects, **uncached}
+        values["status"] = without_failed_update(watched.status, intent.update)
+        return ServiceObjects(**values, plan=intent.plan, update=intent.update)
+
+    def _of_gateways(self, watched: Watched) -> dict[str, Any]:
+        """Collect the fields of the facts that the gateways have reported."""
+        key = key_of(watched.service)
+        gateways = operations_addresses(watched.gateway_pods)
+        return {
+            "activations": self.activations.listed(key),
+            "listed_services": self.activations.services(key),
+            "open_activations": {ip: self.activations.in_progress(key, ip, port) for ip, port in gateways},
+        }
+
+    async def _uncached(self, watched: Watched, intent: Intent[ServicePlan]) -> dict[ObjectRef, Object]:
+        """Read claim templates, Secrets, and other people's objects under names that the service needs."""
+        plan = intent.plan
+        objects = await self.claim_templates.of_service(watched, plan.device_claim)
+        steps = await self._uncached_refs(watched, plan, known=objects)
+        if plan.shared_claim is not None:
+            steps[plan.shared_claim] = StepReason.CACHE
+        steps |= dict.fromkeys(foreign_claims(intent.update), StepReason.CACHE)
+        is_downloading = intent.update and intent.update.status.state is UpdateState.DOWNLOADING
+        if is_downloading and plan.names.spare_job not in watched.objects:
+            steps[plan.names.spare_job] = StepReason.APPLY_PREWARM_JOB
         for ref, answer in (await self._fetch(steps)).items():
             if isinstance(answer, dict):
                 objects[ref] = answer
@@ -254,15 +250,17 @@ class Observer:
                 raise answer
         return objects
 
-    async def _uncached_refs(self, cached: FrontendSnapshot) -> dict[ObjectRef, StepReason]:
+    async def _uncached_refs(
+        self, watched: Watched, plan: FrontendPlan, known: Iterable[ObjectRef] = ()
+    ) -> dict[ObjectRef, StepReason]:
         """The objects to read by name, each with the step that a failed read stops."""
-        plan, named = cached.plan, cached.plan.names
-        skipped = set(cached.objects)
-        if not cached.keda_installed or (named.backend in cached.objects and not cached.may_attach):
+        named = plan.names
+        skipped = {*watched.objects, *known}
+        if not watched.keda_installed or (named.backend in watched.objects and not watched.may_attach(plan)):
             skipped.add(named.scaled_object)  # checked in the first pass, and again before it is created
-        skipped |= await self.survey.free(cached.service, named.all())
+        skipped |= await self.survey.free(watched.service, named.all())
         steps = {ref: step for ref, step in plan.wanted().items() if ref not in skipped}
-        if named.scaler in cached.objects:
+        if named.scaler in watched.objects:
             steps.setdefault(named.demand_secret, StepReason.DELETE_DEMAND_AUTHENTICATION)
         return steps
 
@@ -272,25 +270,28 @@ class Observer:
         answers = await asyncio.gather(*map(self.live.fetch, steps, steps.values()), return_exceptions=True)
         return dict(zip(steps, answers, strict=True))
 
-    async def _volume_contested(self, cached: Snapshot) -> bool:
+    async def _volume_contested(self, service: ServiceObjects) -> bool:
         """Whether a rollout's Pods are on several nodes and mount a claim that allows only one."""
-        backend = backend_state(cached)
-        pods = [
-            pod for pod in cached.active_pods(names.LABEL_LLMSERVICE) if names.LABEL_RUNTIME in labels_of(pod)
-        ]
-        if (
-            backend.deployment is None
-            or not backend.rolling
-            or len({node_of([pod]) for pod in pods} - {""}) < 2
-        ):
+        nodes = {node_of([pod]) for pod in filter(active, service.engines)} - {""}
+        if not service.backend.rolling or len(nodes) < 2:
             return False
-        for volume in backend.deployment["spec"]["template"]["spec"].get("volumes") or ():
-            if name := (volume.get("persistentVolumeClaim") or {}).get("claimName"):
-                ref = ObjectRef(PVCS, Key(cached.plan.names.namespace, name))
-                claim = self.live.cached(ref) or await self.live.fetch(ref, StepReason.APPLY_DEPLOYMENT)
-                if claim and not MULTI_NODE_MODES.intersection(claim["spec"].get("accessModes") or ()):
-                    return True
+        for name in service.backend.claim_names:
+            ref = ObjectRef(PVCS, Key(service.names.namespace, name))
+            claim = self.live.cached(ref) or await self.live.fetch(ref, StepReason.APPLY_DEPLOYMENT)
+            if claim and not MULTI_NODE_MODES.intersection(claim["spec"].get("accessModes") or ()):
+                return True
         return False
+
+    def _of_agent(self, service: ServiceObjects, rechecks: Rechecks) -> _AgentAnswer:
+        """Follow one prewarm agent. The download that requests wait for goes first."""
+        key = key_of(service.service)
+        if job_state(service.job) is JobState.RUNNING and any(map(active, service.job_pods)):
+            return _AgentAnswer(in_job=self._download(key, service.job_pods))
+        if replicas := downloading_pods(service):
+            rechecks.append(RENEW_SECONDS)  # the gateways' notice of this download has to be renewed
+            return _AgentAnswer(in_replica=self._replica_download(key, replicas[0]))
+        job = service.objects.get(service.plan.names.spare_job) if service.downloading_plan else None
+        return _AgentAnswer(in_update=self._download(key, pods_of(job, service.pods)))
 
     def _replica_download(self, service: Key, pod: Object) -> Report | None:
         """Follow the agent in a replica's Pod, and return its last answer."""
@@ -301,13 +302,17 @@ class Observer:
 
     def _download(self, service: Key, pods: Sequence[Object]) -> Report | None:
         """The last answer of the prewarm agent that runs in one of these Pods."""
-        for pod in filter(ip_of, pods):
+        for pod in filter(ip_of, filter(active, pods)):
             if address_of(pod):
                 return self.progress.follow(service, ip_of(pod))
             if container_runs(pod, names.CONTAINER_PULL_PROGRESS):
                 return self.progress.follow(service, ip_of(pod), port=names.PULL_PROGRESS_PORT)
         self.progress.forget(service)
         return None
+
+
+def _values(watched: Watched) -> dict[str, Any]:
+    return {each.name: getattr(watched, each.name) for each in fields(watched)}
 
 
 def _left_to_garbage_collection(error: BaseException) -> bool:

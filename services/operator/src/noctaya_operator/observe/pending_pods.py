@@ -22,8 +22,6 @@ from noctaya_core.turns import Contender
 from noctaya_core.turns.messages import OTHER_WORKLOAD
 from noctaya_service.process.supervisor import Supervisor
 
-from noctaya_operator.decide.turns.room import ClusterRoom, WarmRoom, lacks_room
-from noctaya_operator.decide.turns.room_pods import is_replica
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, Forbidden
 from noctaya_operator.kube.listwatch import ListWatch, Timing
@@ -34,6 +32,8 @@ from noctaya_operator.observe import pruning
 from noctaya_operator.observe.caches import service_of
 from noctaya_operator.observe.contenders import Contenders
 from noctaya_operator.plan.trial import is_on_trial
+from noctaya_operator.room.accounts import ClusterRoom, WarmRoom, lacks_room
+from noctaya_operator.room.pods import is_replica
 
 log = logging.getLogger(__name__)
 

@@ -6,69 +6,67 @@ A failed or forbidden read costs an explanation, and never fails the pass.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
-from dataclasses import replace
-from datetime import datetime
+from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.conditions import ConditionType, ObservationReason, Phase, WaitCause
+from noctaya_api.conditions import ConditionType, ObservationReason, WaitCause
 from noctaya_api.v1alpha1.llmservice_status import PodWait
-from noctaya_core.turns import Obstacle
 
-from noctaya_operator.decide.autoscaler_events import current_sign, node_requested, signs_of
-from noctaya_operator.decide.pod_wait import (
+from noctaya_operator.cluster.conditions import timestamp
+from noctaya_operator.facts.autoscaler_events import SeenEvent, Sign, current_sign, node_requested, signs_of
+from noctaya_operator.facts.facts import PlacingFacts
+from noctaya_operator.facts.objects import ServiceObjects
+from noctaya_operator.facts.pod_wait import (
+    SENTENCES,
     admission_wait,
+    cache_advice,
     is_gated,
     is_ignored,
     is_unplaced,
     missing_mount,
     newest_verdict,
     of_present_nodes,
+    pulls_on_new_node,
+    quota_wait,
     rejection,
     scheduling_wait,
     signs_for,
     silence_wait,
-)
-from noctaya_operator.decide.turns.contenders import changed_at
-from noctaya_operator.decide.turns.room_pods import foreign_placement, is_replica
-from noctaya_operator.decide.turns.room_queues import is_under_volcano
-from noctaya_operator.decide.turns.room_requests import MISSED_HAMI, missed_hami
-from noctaya_operator.decide.update.pull_ahead import pull_pods
-from noctaya_operator.judge.activation_record import timestamp
-from noctaya_operator.judge.diagnose import diagnose_backend, refusal
-from noctaya_operator.judge.pod_wait import (
-    SENTENCES,
-    created_at,
-    is_passing,
-    pulls_on_new_node,
     with_cache_advice,
 )
-from noctaya_operator.judge.start import live_stamp
-from noctaya_operator.judge.state import backend_state
 from noctaya_operator.kinds import WORKLOADS
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import NotFound
-from noctaya_operator.kube.objects import Object, condition_of, key_of, labels_of, time_of, uid_of
+from noctaya_operator.kube.objects import (
+    Object,
+    changed_at,
+    condition_of,
+    created_at,
+    key_of,
+    labels_of,
+    time_of,
+    uid_of,
+)
 from noctaya_operator.kube.pods import active, ip_of, is_ready, node_of, template_of
-from noctaya_operator.kube.resources import EVENTS, NODES, PODS
+from noctaya_operator.kube.resources import EVENTS, PODS
 from noctaya_operator.observe.caches import Caches
-from noctaya_operator.observe.pruning import keep_any_node
+from noctaya_operator.observe.node_reads import list_nodes
 from noctaya_operator.observe.queues import QueueReader
-from noctaya_operator.observe.read_cache import Entry, ReadCache
+from noctaya_operator.observe.read_cache import Entry, ReadCache, Rechecks
 from noctaya_operator.plan.download import JobState, job_state
-from noctaya_operator.plan.revision import stamp_of
-from noctaya_operator.plan.turns import Shortage
+from noctaya_operator.plan.turns import Shortage, TurnOrders
 from noctaya_operator.render.prewarm import ACCELERATOR_LABELS
-from noctaya_operator.snapshot import SeenEvent, Snapshot, pods_of, soonest
+from noctaya_operator.room.pods import foreign_placement, is_replica
+from noctaya_operator.room.queues import is_under_volcano
+from noctaya_operator.room.requests import MISSED_HAMI, missed_hami
 
 SHORTEST: Final = 2.0
 LONGEST: Final = 20.0
 """Seconds before the first read of a Pod's Events, and between reads; the time grows with the Pod's age."""
 MOUNT_TIME: Final = 10.0
 """Seconds in which a healthy Pod has mounted its volumes, so that an ordinary wake costs no read."""
-AUTOSCALER_TIME: Final = 12.0
-"""Seconds in which an autoscaler has answered a new Pod. The Cluster Autoscaler looks every 10 seconds."""
 
 
 class PodWaits:
@@ -82,65 +80,77 @@ class PodWaits:
         self._reading_nodes = asyncio.Lock()
         self._reading_queues = asyncio.Lock()
 
-    async def add_to(self, snapshot: Snapshot) -> Snapshot:
-        """Add the wait of an engine's Pod, or else of the download's Pod."""
-        now, backend = snapshot.now, backend_state(snapshot)
-        engines = [pod for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod)]
-        downloads = (
-            pods_of(snapshot.job, snapshot.pods) if job_state(snapshot.job) is JobState.RUNNING else []
+    async def read(
+        self, service: ServiceObjects, rechecks: Rechecks, *, turns: TurnOrders, misplaced: str, denial: str
+    ) -> PlacingFacts:
+        """Read why an engine's Pod waits, or else the download's. `denial` says why the Job has no Pod."""
+        requested = await self._requests_for_placed(service)
+        mount = await self._missing_mount(service, rechecks)
+        if pulls_on_new_node(service):
+            rechecks.append(LONGEST)  # its notice has to be renewed, and withdrawn
+        found = await self._first_wait(service, turns, rechecks)
+        wait = found.wait if found else quota_wait(service, denial)
+        if found and wait and not wait.download:
+            wait = with_cache_advice(wait, service, misplaced)
+        return PlacingFacts(
+            wait=wait,
+            missed_by_hami=found.missed_by_hami if found else None,
+            missing_mount=mount,
+            nodes_requested={**requested, **found.nodes_requested} if found else requested,
         )
-        snapshot = await self._with_placed(snapshot)
-        snapshot = await self._with_missing_mount(snapshot)
-        if pulls_on_new_node(snapshot):  # its notice has to be renewed, and withdrawn
-            snapshot = replace(snapshot, requeue_after=soonest(snapshot.requeue_after, LONGEST))
-        for pods, download in ((engines, False), (downloads, True)):
-            wait, again = rejection(pods, now) if download or backend.desired else None, LONGEST
-            if wait is None and (unplaced := list(filter(is_unplaced, pods))):
-                pod = min(unplaced, key=lambda pod: (created_at(pod, now), key_of(pod).name))
-                age = (now - created_at(pod, now)).total_seconds()
-                if age < SHORTEST:
-                    snapshot = replace(
-                        snapshot, requeue_after=soonest(snapshot.requeue_after, SHORTEST - age)
-                    )
-                    return _with_wait(snapshot, None)
-                if download:  # the cache keeps what a Pod asks of a node only for engines
-                    pod = pod | {"spec": pod["spec"] | foreign_placement(template_of(snapshot.job))}
-                again = max(min(LONGEST, max(SHORTEST, age / 4)), self._reads.min_age)
-                # The interval grows by a quarter, and the pass that it has brought about must read.
-                wait, snapshot = await self._explain(snapshot, pod, max_age=0.75 * again)
-            if wait is None and (ignored := _ignored(snapshot, pods)):
-                wait = silence_wait(ignored, now)
-                snapshot = replace(snapshot, requeue_after=soonest(snapshot.requeue_after, LONGEST / 2))
-            if wait is not None:
-                snapshot = replace(snapshot, requeue_after=soonest(snapshot.requeue_after, again))
-                wait = wait if download else with_cache_advice(wait, snapshot)
-                return _with_wait(snapshot, wait.model_copy(update={"download": download}))
-        return _with_wait(snapshot, _quota_wait(snapshot))
 
-    async def _explain(self, snapshot: Snapshot, pod: Object, *, max_age: float) -> tuple[PodWait, Snapshot]:
-        """Find the cause of a Pod's wait, and add to the snapshot what else shows on the way."""
-        needs_nodes = pod["spec"].get("requests") and not is_gated(pod)
-        nodes = await self._nodes() if needs_nodes else ()
+    async def _first_wait(
+        self, service: ServiceObjects, turns: TurnOrders, rechecks: Rechecks
+    ) -> PlacingFacts | None:
+        """Look at the first Pod that has no node; None if there is none."""
+        replicas = [pod for pod in service.pods if names.LABEL_RUNTIME in labels_of(pod)]
+        downloads = service.job_pods if job_state(service.job) is JobState.RUNNING else []
+        for pods, download in ((replicas, False), (downloads, True)):
+            if (download or service.backend.desired) and (wait := rejection(pods, service.now)):
+                rechecks.append(LONGEST)
+                return PlacingFacts(wait=_marked(wait, download))
+            if unplaced := list(filter(is_unplaced, pods)):
+                pod = min(unplaced, key=lambda pod: (created_at(pod, service.now), key_of(pod).name))
+                return await self._of_unplaced(service, pod, turns, rechecks, download=download)
+            if ignored := _ignored(service, pods):
+                rechecks.append(LONGEST / 2)
+                if wait := silence_wait(ignored, service.now):
+                    return PlacingFacts(wait=_marked(wait, download))
+        return None
+
+    async def _of_unplaced(
+        self, service: ServiceObjects, pod: Object, turns: TurnOrders, rechecks: Rechecks, *, download: bool
+    ) -> PlacingFacts:
+        """Find why Kueue or the scheduler has left a Pod without a node."""
+        if (age := service.age_of(pod)) < SHORTEST:
+            rechecks.append(SHORTEST - age)
+            return PlacingFacts()
+        again = max(min(LONGEST, max(SHORTEST, age / 4)), self._reads.min_age)
+        rechecks.append(again)
+        max_age = 0.75 * again  # the interval grows by a quarter, and the pass that it brings must read
+        if download:  # the cache keeps what a Pod asks of a node only for engines
+            pod = pod | {"spec": pod["spec"] | foreign_placement(template_of(service.job))}
+
+        nodes = await self._nodes() if pod["spec"].get("requests") and not is_gated(pod) else ()
         if missed_hami(pod, nodes):  # a new node would not take this Pod either
             wait = PodWait(cause=WaitCause.UNSCHEDULABLE, message=MISSED_HAMI, pod=key_of(pod).name)
-            return wait, replace(snapshot, missed_by_hami=key_of(pod))
-        entry, before = await self._events_of(pod, max_age), snapshot.status.pod_wait
-        if (
-            entry.failed
-            and before is not None
-            and before.pod == key_of(pod).name
-            and before.cause in SENTENCES
-        ):
-            return before, snapshot  # a read that fails must not end the wait for a node
+            return PlacingFacts(wait=_marked(wait, download), missed_by_hami=key_of(pod))
+        entry = await self._events_of(pod, max_age)
+        before = service.status.pod_wait
+        if entry.failed and before and before.pod == key_of(pod).name and before.cause in SENTENCES:
+            return PlacingFacts(wait=before)  # a read that fails must not end the wait for a node
         events: Sequence[SeenEvent] = entry.value or ()
         if is_gated(pod):
-            return admission_wait(pod, *await self._verdict(pod, events, max_age)), snapshot
-        labels = ACCELERATOR_LABELS.get(snapshot.plan.runtime.spec.vendor, ())
-        signs = signs_for(pod, events, nodes, labels, snapshot.now)
-        shortage = snapshot.turns.shortage if is_replica(pod) else await self._queue_shortage(pod)
-        present = of_present_nodes(pod, nodes, labels, snapshot.now, shortage=shortage)
-        wait = scheduling_wait(pod, current_sign(signs, snapshot.now), present)
-        return wait, _with_request(snapshot, pod, node_requested(signs))
+            wait = admission_wait(pod, *await self._verdict(pod, events, max_age))
+            return PlacingFacts(wait=_marked(wait, download))
+
+        labels = ACCELERATOR_LABELS.get(service.plan.runtime.spec.vendor, ())
+        signs = signs_for(pod, events, nodes, labels, service.now)
+        shortage = turns.shortage if is_replica(pod) else await self._queue_shortage(pod)
+        present = of_present_nodes(pod, nodes, labels, service.now, shortage=shortage)
+        advises = download or not cache_advice(service, str(condition_of(pod, "PodScheduled").get("message")))
+        wait = scheduling_wait(pod, current_sign(signs, service.now), present, advises=advises)
+        return PlacingFacts(wait=_marked(wait, download), nodes_requested=_request_time(pod, signs))
 
     async def _queue_shortage(self, download: Object) -> Shortage | None:
         """Say what a download's Volcano queue lacks; None for nothing. Turns say that only of engines."""
@@ -175,33 +185,33 @@ class PodWaits:
         workload = {"kind": "Workload", "metadata": {"namespace": key.namespace, "name": name}}
         return newest_verdict((await self._events_of(workload, max_age)).value or ())
 
-    async def _with_placed(self, snapshot: Snapshot) -> Snapshot:
+    async def _requests_for_placed(self, service: ServiceObjects) -> dict[str, str]:
         """Read the Events of a Pod that has just been placed after a wait.
 
         Its node may have come between two reads, or while no operator ran.
         """
-        record = snapshot.status.last_activation
+        record = service.status.last_activation
         timed = record is not None and not record.ended and (record.scheduled or record.node_requested)
-        for pod in () if timed or snapshot.status.replicas else snapshot.backend_pods:
-            waited = changed_at(pod, "PodScheduled") - created_at(pod, snapshot.now).timestamp()
+        times: dict[str, str] = {}
+        for pod in () if timed or service.status.replicas else service.backend_pods:
+            waited = changed_at(pod, "PodScheduled") - created_at(pod, service.now).timestamp()
             if node_of([pod]) and waited >= SHORTEST:
                 events = (await self._events_of(pod, 0.0)).value or ()
-                snapshot = _with_request(snapshot, pod, node_requested(signs_of(events)))
-        return snapshot
+                times |= _request_time(pod, signs_of(events))
+        return times
 
-    async def _with_missing_mount(self, snapshot: Snapshot) -> Snapshot:
+    async def _missing_mount(self, service: ServiceObjects, rechecks: Rechecks) -> str:
         """Read why a Pod has a node, but no address. Only its Events say that."""
-        is_unproven = snapshot.update is not None and not snapshot.update.runs_good
+        is_unproven = service.update is not None and not service.update.runs_good
         delay = SHORTEST if is_unproven else MOUNT_TIME
-        replicas = (pod for pod in snapshot.backend_pods if stamp_of(pod) == live_stamp(snapshot))
-        for pod in (*replicas, *pull_pods(snapshot)):
+        for pod in (*service.stamped_pods(service.live_stamp), *service.pull_pods):
             if ip_of(pod) or not node_of([pod]) or is_ready(pod):
                 continue
-            snapshot = replace(snapshot, requeue_after=soonest(snapshot.requeue_after, MOUNT_TIME))
-            if snapshot.now.timestamp() >= changed_at(pod, "PodScheduled") + delay:
+            rechecks.append(MOUNT_TIME)
+            if service.now.timestamp() >= changed_at(pod, "PodScheduled") + delay:
                 events = (await self._events_of(pod, MOUNT_TIME)).value or ()
-                return replace(snapshot, missing_mount=missing_mount(events))
-        return snapshot
+                return missing_mount(events)
+        return ""
 
     async def _events_of(self, obj: Object, max_age: float) -> Entry:
         key = key_of(obj)
@@ -221,52 +231,26 @@ class PodWaits:
         return self._reads[title]
 
     async def _nodes(self) -> Sequence[Object]:
-        async def read() -> tuple[Any, int]:
-            nodes = (await self._client.list_all(NODES, None, keep=keep_any_node)).items
-            return nodes, len(nodes)
-
+        read = partial(list_nodes, self._client)
         # A pass that found another's read under way would go on without its answer.
         async with self._reading_nodes:
             await self._reads.refresh({"nodes": read}, max_age=max(LONGEST / 2, self._reads.min_age))
             return self._reads["nodes"].value or ()
 
 
-def _ignored(snapshot: Snapshot, pods: Sequence[Object]) -> list[Object]:
+def _ignored(service: ServiceObjects, pods: Sequence[Object]) -> list[Object]:
     """Select the Pods that their scheduler ignores, unless a missing or closed queue explains that."""
-    reason = condition_of(snapshot.service, ConditionType.DEGRADED).get("reason")
+    reason = condition_of(service.service, ConditionType.DEGRADED).get("reason")
     return [] if reason == ObservationReason.QUEUE_REFUSED else list(filter(is_ignored, pods))
 
 
-def _with_request(snapshot: Snapshot, pod: Object, requested: datetime | None) -> Snapshot:
-    times = {key_of(pod).name: timestamp(requested)} if requested else {}
-    return replace(snapshot, nodes_requested={**snapshot.nodes_requested, **times})
+def _marked(wait: PodWait, download: bool) -> PodWait:
+    return wait.model_copy(update={"download": download})
 
 
-def _with_wait(snapshot: Snapshot, wait: PodWait | None) -> Snapshot:
-    """Add a wait. Turns see only the nodes that are there, so their "fits no node" gives way to it."""
-    turns, pods = snapshot.turns, snapshot.backend_pods
-    placed = (
-        bool(pods) and all(node_of([pod]) for pod in pods) and len(pods) >= backend_state(snapshot).desired
-    )
-    ages = ((snapshot.now - created_at(pod, snapshot.now)).total_seconds() for pod in pods)
-    unexplained = wait is None or wait.cause == WaitCause.UNSCHEDULABLE
-    may_get_node = is_passing(wait) or (unexplained and max(ages, default=AUTOSCALER_TIME) < AUTOSCALER_TIME)
-    # A Pod whose cache is lost waits for the weights, and not for a turn.
-    lacks_weights = snapshot.stranded_cache or snapshot.node_lost or snapshot.status.phase is Phase.PREWARMING
-    fits_none = turns.wait is not None and turns.wait.obstacle is Obstacle.TOO_FEW
-    if (fits_none and (may_get_node or placed)) or (turns.wait is not None and lacks_weights):
-        turns = replace(turns, wait=None, shortage=None)
-    return replace(snapshot, pod_wait=wait, turns=turns)
-
-
-def _quota_wait(snapshot: Snapshot) -> PodWait | None:
-    """Report a ResourceQuota that keeps the engine's or the download's Pod from being created."""
-    found = diagnose_backend(backend_state(snapshot))
-    if found.reason is ObservationReason.QUOTA_EXCEEDED:
-        return PodWait(cause=WaitCause.RESOURCE_QUOTA, message=found.message)
-    if snapshot.job_refusal and refusal(snapshot.job_denial)[0] is ObservationReason.QUOTA_EXCEEDED:
-        return PodWait(cause=WaitCause.RESOURCE_QUOTA, message=snapshot.job_refusal, download=True)
-    return None
+def _request_time(pod: Object, signs: Iterable[Sign]) -> dict[str, str]:
+    requested = node_requested(signs)
+    return {key_of(pod).name: timestamp(requested)} if requested else {}
 
 
 def _seen(event: Object) -> SeenEvent | None:

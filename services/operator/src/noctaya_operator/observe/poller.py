@@ -12,8 +12,21 @@ from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 import aiohttp
+from noctaya_api.gateway_services import (
+    FAILING_ERRORS,
+    FAILING_SECONDS,
+    REPLACE_AFTER,
+    SILENT_AFTER,
+    UNRESPONSIVE_AFTER,
+    FailingReplica,
+    ListedReplica,
+    ListedService,
+    UnresponsiveReplica,
+)
+from noctaya_core.scaling.stop_order import rough_age
 from noctaya_service.process.supervisor import Supervisor
 
+from noctaya_operator.facts.facts import NO_CONNECTION
 from noctaya_operator.kube.objects import Key
 
 TIMEOUT: Final = 2.0
@@ -100,3 +113,45 @@ async def fetch_from_pod(url: str) -> bytes:
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
         raise Unanswered(str(error) or type(error).__name__) from error
     return body
+
+
+def health_of(entry: ListedService) -> ListedService:
+    """A gateway's entry reduced to what a pass reads, without what changes with each request."""
+    unresponsive = tuple(
+        UnresponsiveReplica(
+            address=replica.address,
+            seconds=UNRESPONSIVE_AFTER,
+            reason=NO_CONNECTION if replica.reason == NO_CONNECTION else "",
+        )
+        for replica in entry.unresponsive
+        if replica.seconds >= UNRESPONSIVE_AFTER
+    )
+    failing = tuple(
+        FailingReplica(
+            address=replica.address,
+            errors=FAILING_ERRORS,
+            seconds=REPLACE_AFTER if replica.seconds >= REPLACE_AFTER else FAILING_SECONDS,
+        )
+        for replica in entry.failing
+        if replica.lasting
+    )
+    answering = tuple(
+        ListedReplica(address=replica.address, oldest_seconds=seconds)
+        for replica in entry.replicas
+        if len(entry.replicas) > 1 and (seconds := rough_age(replica.oldest_seconds))
+    )
+    is_overdue = any(replica.seconds >= REPLACE_AFTER for replica in failing)
+    sends = entry.progress_seconds is not None and entry.progress_seconds < UNRESPONSIVE_AFTER
+    return ListedService(
+        namespace=entry.namespace,
+        name=entry.name,
+        state=entry.state,
+        ready_endpoints=entry.ready_endpoints,
+        unresponsive=unresponsive,
+        failing=failing,
+        replicas=answering,
+        answered_at=entry.answered_at // 10 * 10 if is_overdue else 0,
+        # It matters only without a ready replica; otherwise each pause in the traffic would cause a pass.
+        progress_seconds=0 if sends and not entry.ready_endpoints else None,
+        silent_seconds=SILENT_AFTER if entry.silent_seconds >= SILENT_AFTER else 0,
+    )

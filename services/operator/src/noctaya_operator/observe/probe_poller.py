@@ -12,9 +12,9 @@ from noctaya_api import names
 from noctaya_api.gateway_services import NotAServiceList, parse_service_list
 from noctaya_api.messages.probe import Mode, ProbeNotice, ProbeReport
 
+from noctaya_operator.facts.facts import ProbeFacts
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.observe.poller import ErrorStatus, Poller, Unanswered, pod_url
-from noctaya_operator.snapshot import ProbeFacts
 
 log = logging.getLogger(__name__)
 

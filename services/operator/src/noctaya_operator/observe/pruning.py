@@ -12,10 +12,15 @@ from typing import Any, Final
 from noctaya_api import names
 from noctaya_api.v1alpha1._common_metadata import RECORD
 from noctaya_core.cluster.cards import describes_cards
+from noctaya_core.standby.problems import LOCKS_VOLUME
 
-from noctaya_operator.decide import marks
-from noctaya_operator.decide.drift import keep_own_fields
-from noctaya_operator.decide.turns.room_pods import (
+from noctaya_operator.cluster.drift import keep_own_fields
+from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of
+from noctaya_operator.plan.accelerators import HOST_MOUNTS
+from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME
+from noctaya_operator.render.metadata import MARKS, SAFE_VOLUMES
+from noctaya_operator.render.pod_parts import CACHE_VOLUME
+from noctaya_operator.room.pods import (
     DEFAULT_SCHEDULER,
     amounts_of,
     charges_of,
@@ -24,10 +29,8 @@ from noctaya_operator.decide.turns.room_pods import (
     is_replica,
     placement_of,
 )
-from noctaya_operator.decide.turns.room_queues import GROUP_NAME
-from noctaya_operator.decide.turns.room_shares import share_annotations
-from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of
-from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME
+from noctaya_operator.room.queues import GROUP_NAME
+from noctaya_operator.room.shares import share_annotations
 
 DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
 _SCHEDULING: Final = (names.ANNOTATION_VOLCANO_QUEUE, GROUP_NAME)
@@ -41,6 +44,11 @@ _IDENTITY: Final = (
     "deletionGracePeriodSeconds",
     "ownerReferences",
 )
+_OWN_VOLUMES: Final = {
+    CACHE_VOLUME,
+    LOCKS_VOLUME,
+    *(name for paths in HOST_MOUNTS.values() for name in paths),
+}
 
 
 def keep_written(obj: Object) -> Object:
@@ -85,7 +93,7 @@ def keep_pod(obj: Object) -> Object:
     key_volumes = (CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME)
     if keys := [entry for entry in volumes if isinstance(entry, dict) and entry.get("name") in key_volumes]:
         kept["spec"]["volumes"] = keys
-    if names.LABEL_RUNTIME in labels_of(obj) and (paths := marks.own_host_paths(spec)):
+    if names.LABEL_RUNTIME in labels_of(obj) and (paths := _own_host_paths(spec)):
         kept["spec"]["ownHostPaths"] = paths
     if claims := spec.get("resourceClaims"):
         kept["spec"]["resourceClaims"] = claims
@@ -118,6 +126,12 @@ def keep_foreign_pod(obj: Object) -> Object:
     kept["spec"] = {"nodeName": obj["spec"].get("nodeName"), **foreign_placement(obj)}
     kept["status"] = _picked(obj.get("status"), ("phase", "conditions", "resourceClaimStatuses"))
     return kept
+
+
+def _own_host_paths(spec: Object) -> list[str]:
+    """Name the host paths that the operator gave a Pod. Nothing in them is lost by an eviction."""
+    volumes = (entry for entry in spec.get("volumes") or () if isinstance(entry, dict))
+    return [entry["name"] for entry in volumes if "hostPath" in entry and entry.get("name") in _OWN_VOLUMES]
 
 
 def _scheduling(pod: Object) -> Object:
@@ -247,7 +261,9 @@ _NOTICES: Final = (
     names.ANNOTATION_POD_DELETION_COST,
     names.ANNOTATION_REVISION,
     RECORD,
-    *marks.ANNOTATIONS,
+    *MARKS,
+    SAFE_VOLUMES,
+    names.ANNOTATION_PROTECTED_BY,
 )
 _STATUS: Final[Mapping[str, tuple[str, ...]]] = {
     "Deployment": ("replicas", "readyReplicas", "updatedReplicas", "conditions"),

@@ -13,7 +13,6 @@ from typing import Final
 
 from noctaya_core.cluster.queues import Queue, read_queues
 
-from noctaya_operator.decide.turns.room_queues import PodGroup, QueuePools, is_under_volcano, pod_group_of
 from noctaya_operator.kinds import POD_GROUPS, QUEUES
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Key, Object, key_of
@@ -21,6 +20,7 @@ from noctaya_operator.kube.reflector import Reflector
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe import pruning
 from noctaya_operator.observe.read_cache import ReadCache
+from noctaya_operator.room.queues import PodGroup, QueuePools, is_under_volcano, pod_group_of
 
 FIRST_LIST: Final = 1.0
 """Seconds for which passes wait for the queues, so that a restart doesn't clear a refusal from a status."""

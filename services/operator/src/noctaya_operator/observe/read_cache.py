@@ -26,6 +26,8 @@ OBJECTS_PER_READ: Final = 50
 
 Read = Callable[[], Awaitable[tuple[Any, int]]]
 """Returns what to keep, and how many objects the API server sent."""
+Rechecks = list[float]
+"""Collects the seconds after which something that a pass has read may have changed without an event."""
 
 
 @dataclass

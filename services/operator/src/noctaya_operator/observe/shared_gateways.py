@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
+from noctaya_operator.cluster.model_names import Rival, spellings
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of
 from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.kube.resources import PODS
@@ -23,8 +24,7 @@ from noctaya_operator.plan.autoscaling import asked_gateway
 from noctaya_operator.plan.keys import keys_of_document, lacks_record
 from noctaya_operator.plan.move import shared_target
 from noctaya_operator.render import shards
-from noctaya_operator.report.model_names import spellings
-from noctaya_operator.snapshot import Membership
+from noctaya_operator.watched import Membership
 
 ASK_DELAY: Final = 0.5
 """Seconds for which services that begin to wait for a delivery are collected."""
@@ -102,14 +102,14 @@ class SharedGateways:
             servable_for=now - self._servable_since.get(key, now),
         )
 
-    def with_taken_names(self, member: Membership, service: Key, wanted: Collection[str]) -> Membership:
-        """Add which of these names belong to another service, or are aliases that the LLMGateway defines."""
+    def taken_names(self, member: Membership, service: Key, wanted: set[str]) -> dict[str, Rival | None]:
+        """Find which of these names belong to another service. None stands for an alias of the LLMGateway."""
         if member.gateway is None or not wanted:
-            return member
+            return {}
         documents = self.documents(Key(service.namespace, member.gateway.name))
         rivals = documents.taken_names(wanted, by_others_than=service.name)
         aliases = {name for name in wanted if spellings(name) & member.gateway.spec.aliases.keys()}
-        return replace(member, taken_names=frozenset({*rivals, *aliases}), rivals=rivals)
+        return {**dict.fromkeys(aliases), **rivals}
 
     def track(self, service: Key, gateway: str, *, servable: bool, awaits_delivery: bool) -> None:
         """Remember since when a gateway can serve a service, and whether a delivery has to queue it."""

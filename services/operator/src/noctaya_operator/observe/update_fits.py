@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
-from noctaya_operator.decide.turns.contenders import policy_of
-from noctaya_operator.decide.turns.room import lacks_room
-from noctaya_operator.decide.turns.room_claims import awaits_claim
-from noctaya_operator.decide.turns.room_pods import is_replica
-from noctaya_operator.decide.update.fit import (
+from noctaya_api.v1alpha1.llmservice_status import PodWait
+
+from noctaya_operator.facts.contenders import policy_of
+from noctaya_operator.facts.objects import ServiceObjects
+from noctaya_operator.facts.update_fit import (
+    UpdateFit,
     asks_no_more,
     checkable,
     planned_successor,
@@ -24,11 +24,13 @@ from noctaya_operator.kube.pods import active, finished, node_of
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches, service_of
 from noctaya_operator.observe.nodes import RoomReader
-from noctaya_operator.snapshot import Snapshot, UpdateFit
+from noctaya_operator.room.accounts import lacks_room
+from noctaya_operator.room.claims import awaits_claim
+from noctaya_operator.room.pods import is_replica
 
 
 class UpdateFits:
-    """Adds `update_fit` to snapshots, with the accounts that turns use."""
+    """Reads the same accounts as turns do."""
 
     def __init__(self, client: KubeClient, caches: Caches, *, turns: bool) -> None:
         self._caches = caches
@@ -36,53 +38,53 @@ class UpdateFits:
         self._reading = asyncio.Lock()
         self._turns = turns
 
-    async def add_to(self, snapshot: Snapshot) -> Snapshot:
-        """Add the fit of a new revision. The snapshot must have its `pod_wait`."""
-        update = snapshot.update
+    async def read(self, service: ServiceObjects, wait: PodWait | None) -> UpdateFit:
+        """Read the fit of a new revision. `wait` says why a Pod has no node."""
+        update = service.update
         if update is None or not update.runs_successor:
-            return snapshot
+            return UpdateFit()
         good = update.good_plan or update.barred_plan
-        if good is not None:
-            snapshot = replace(snapshot, update_fit=UpdateFit(asks_no_more=asks_no_more(snapshot.plan, good)))
-        waiting = waiting_successor(snapshot)
-        if waiting is None or not _is_held_back(snapshot, waiting):
-            waiting = planned_successor(snapshot)
+        is_modest = good is not None and asks_no_more(service.plan, good)
+        waiting = waiting_successor(service)
+        # No scheduler looks at a Pod whose claim a quota refuses, so it has no wait.
+        if waiting is None or not (wait or awaits_claim(waiting)):
+            waiting = None if is_modest else planned_successor(service)
         if waiting is None:
-            return snapshot
-
+            return UpdateFit(asks_no_more=is_modest)
         former = stand_in(good, waiting) if good else None
         replicas = list(filter(is_replica, self._caches.reflectors[PODS].cache))
         placed = [pod for pod in replicas if node_of([pod]) and not finished(pod)]
-        rivals = [pod for pod in replicas if lacks_room(pod) and self._is_rival(pod, snapshot)]
+        rivals = [pod for pod in replicas if lacks_room(pod) and self._is_rival(pod, service)]
         async with self._reading:
             room = await self._room.read(
                 [checkable(pod) for pod in (waiting, former, *rivals) if pod], placed
             )
-        kept = [pod for pod in filter(active, placed) if self._never_yields(pod, snapshot)]
-        fit = update_fit(
-            snapshot, room, waiting=waiting, former=former, placed=placed, kept=kept, rivals=rivals
+        kept = [pod for pod in filter(active, placed) if self._never_yields(pod, service)]
+        return update_fit(
+            service,
+            room,
+            waiting=waiting,
+            former=former,
+            placed=placed,
+            kept=kept,
+            rivals=rivals,
+            is_modest=is_modest,
         )
-        return replace(snapshot, update_fit=fit)
 
-    def _is_rival(self, pod: Object, snapshot: Snapshot) -> bool:
+    def _is_rival(self, pod: Object, service: ServiceObjects) -> bool:
         """Tell whether a replica is another service's, and both that one and this one are kept awake."""
         key = service_of(pod)
-        if key is None or key == key_of(snapshot.service) or not snapshot.plan.min_replicas:
+        if key is None or key == key_of(service.service) or not service.plan.min_replicas:
             return False
-        policy = policy_of(self._caches.get(LLM_SERVICES, key) or {}, snapshot.now)
+        policy = policy_of(self._caches.get(LLM_SERVICES, key) or {}, service.now)
         return policy is not None and max(policy.scaling.min, policy.awake) > 0
 
-    def _never_yields(self, pod: Object, snapshot: Snapshot) -> bool:
+    def _never_yields(self, pod: Object, service: ServiceObjects) -> bool:
         """Tell whether a replica is another service's, and no turn would stop it for this one."""
         key = service_of(pod)
-        if key is None or key == key_of(snapshot.service):
+        if key is None or key == key_of(service.service):
             return False
-        if not (self._turns and snapshot.plan.scaling.turns):
+        if not (self._turns and service.plan.scaling.turns):
             return True
-        policy = policy_of(self._caches.get(LLM_SERVICES, key) or {}, snapshot.now)
+        policy = policy_of(self._caches.get(LLM_SERVICES, key) or {}, service.now)
         return policy is None or not policy.scaling.turns or max(policy.scaling.min, policy.awake) > 0
-
-
-def _is_held_back(snapshot: Snapshot, pod: Object) -> bool:
-    """Tell whether something has refused the Pod. No scheduler looks at one whose claim a quota refuses."""
-    return snapshot.pod_wait is not None or awaits_claim(pod)

@@ -11,8 +11,9 @@ from typing import Final
 from noctaya_api import names
 from noctaya_core.scaling.keep_warm import warm_stay
 
-from noctaya_operator.kube.objects import Object, time_of
+from noctaya_operator.kube.objects import Object, annotations_of, time_of
 from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.turns import own_pause
 
 POLLING_SECONDS: Final = 5
 SAFE_COOLDOWN: Final = POLLING_SECONDS + 3
@@ -25,6 +26,12 @@ UID_QUERY: Final = "?uid="
 """gRPC ignores the query of an address."""
 RECONNECTED: Final = "reconnectedAt"
 """The key of `Autoscaling.reconnected` in a trigger's metadata. KEDA and the scaler ignore it."""
+_SWITCHES: Final = (
+    names.ANNOTATION_KEDA_PAUSED,
+    names.ANNOTATION_KEDA_PAUSED_SCALE_OUT,
+    names.ANNOTATION_KEDA_PAUSED_SCALE_IN,
+)
+_OFF: Final = frozenset({"false", "f", "0"})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -122,4 +129,31 @@ def asked_gateway(scaled_object: Object | None) -> str:
         gateway = host.removesuffix(names.shared_scaler_name(""))
         if gateway != host:
             return gateway
+    return ""
+
+
+def paused_above_zero(scaled_object: Object) -> bool:
+    """Whether a user holds it at some replicas. The operator does so only in a turn."""
+    replicas = annotations_of(scaled_object).get(names.ANNOTATION_KEDA_PAUSED_REPLICAS, "0")
+    return replicas not in {"0", own_pause(scaled_object)}
+
+
+def paused_by_user(scaled_object: Object) -> bool:
+    """Whether a ScaledObject is paused for another reason than a turn."""
+    in_turn = names.ANNOTATION_TURN in annotations_of(scaled_object)
+    return paused_above_zero(scaled_object) if in_turn else bool(paused_by(scaled_object))
+
+
+def paused_by(scaled_object: Object) -> str:
+    """The annotation that pauses a ScaledObject, with its value; empty when it is not paused.
+
+    KEDA's condition `Paused` says the same, but later, and may stay when the pause is over.
+    """
+    annotations = annotations_of(scaled_object)
+    replicas = names.ANNOTATION_KEDA_PAUSED_REPLICAS
+    if replicas in annotations:
+        return f"{replicas}={annotations[replicas]}"
+    for switch in _SWITCHES:
+        if switch in annotations and annotations[switch].lower() not in _OFF:
+            return f"{switch}={annotations[switch]}"
     return ""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
@@ -147,3 +147,8 @@ def check_shared_claim(live: Object | None, *, ref: ObjectRef, service: str, own
             f"cache.claimName: {ref} has the access mode {'/'.join(modes) or 'none'}; services can share "
             f"only a claim with {READ_WRITE_MANY}",
         )
+
+
+def size_of(claim: Object) -> Any:
+    """Read the size that a claim asks for."""
+    return (((claim.get("spec") or {}).get("resources") or {}).get("requests") or {}).get("storage", 0)

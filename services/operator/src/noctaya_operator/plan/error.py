@@ -31,6 +31,17 @@ class BeingRecreated(PlanError):
     """An object has to go before it can be made again. No revision is at fault."""
 
 
+class KedaAbsent(PlanError):
+    """The cluster has no KEDA. The `ready` replicas of the `runtime` still serve."""
+
+    def __init__(self, *, ready: int, runtime: str) -> None:
+        remedy = "install KEDA, and the service recovers automatically"
+        message = f"the cluster has no kind ScaledObject (keda.sh/v1alpha1): {remedy}"
+        super().__init__(StepReason.AUTOSCALING_UNAVAILABLE, message)
+        self.ready = ready
+        self.runtime = runtime
+
+
 class StepFailed(Exception):
     """The API server refused or failed a step of a pass."""
 

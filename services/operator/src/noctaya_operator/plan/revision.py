@@ -24,9 +24,12 @@ from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy, Model
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, UpdateStatus
 from noctaya_api.v1alpha1.pod_template import PodTemplate
 from noctaya_core.manifests.readable import mapping
+from noctaya_core.update.states import PENDING
 from pydantic import Field
 
-from noctaya_operator.kube.objects import Object, annotations_of
+from noctaya_operator.kube.objects import Key, Object, annotations_of
+from noctaya_operator.kube.resources import PVCS
+from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.hashes import short_hash
 from noctaya_operator.plan.prewarm import Precedent, is_per_replica
 from noctaya_operator.plan.service import ServicePlan
@@ -238,6 +241,27 @@ def record_of(status: UpdateStatus | None) -> Record | None:
 def stamp_of(pod: Object) -> str:
     """Read for which revision a Pod or a Pod template was made; empty if it was made without a policy."""
     return annotations_of(pod).get(names.ANNOTATION_REVISION, "")
+
+
+def foreign_claims(update: Update | None) -> list[ObjectRef]:
+    """List the user's claims that an untried revision needs."""
+    if update is None or update.wanted_plan is None or update.status.state not in PENDING:
+        return []
+    plan = update.wanted_plan
+    claims = [plan.shared_claim] if plan.shared_claim else []
+    if plan.source.claim:
+        claims.append(ObjectRef(PVCS, Key(plan.names.namespace, plan.source.claim)))
+    return claims
+
+
+def changing_names(update: Update | None) -> set[str]:
+    """List the main names of both revisions, if they differ.
+
+    Further names may be those of adapters, for which other weights must not stand in.
+    """
+    if update is None or update.good_plan is None or update.wanted_plan is None:
+        return set()
+    return set(update.good_plan.engine.models[:1]) ^ set(update.wanted_plan.engine.models[:1])
 
 
 @lru_cache(maxsize=256)

@@ -25,7 +25,7 @@ class TrialOrders:
     @property
     def going_on(self) -> bool:
         """Whether the service's replica, if it has one, exists for nothing but the trial."""
-        return self.status is not None and self.status.state in _GOING_ON
+        return is_going_on(self.status)
 
     @property
     def ends(self) -> bool:
@@ -40,3 +40,8 @@ def is_on_trial(service: Object | None) -> bool:
     """Read from an LLMService's status whether a trial is going on."""
     status = (service or {}).get("status") or {}
     return (status.get("trial") or {}).get("state") in _GOING_ON
+
+
+def is_going_on(trial: TrialStatus | None) -> bool:
+    """Tell whether a trial has begun, and its replica has not gone yet."""
+    return trial is not None and trial.state in _GOING_ON

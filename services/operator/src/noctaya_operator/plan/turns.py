@@ -64,6 +64,8 @@ class TurnOrders:
     """With `keepWarm`: why the service can't yield to other workloads; empty if it can."""
     stop: StopStatus | None = None
     """The last stop request, which the pass adds. While it goes on, `turn` is one without a taker."""
+    requeue_after: float | None = None
+    """Seconds until time alone may bring the next step of that stop."""
 
     @property
     def draining(self) -> Turn | None:

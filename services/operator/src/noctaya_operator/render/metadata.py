@@ -7,7 +7,7 @@ objects can be taken over.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from noctaya_api import names
 
@@ -16,6 +16,12 @@ from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.frontend import FrontendPlan
 
 Labels = dict[str, str]
+MARKS: Final = {
+    "karpenter.sh/do-not-disrupt": "true",
+    "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
+}
+SAFE_VOLUMES: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
+"""The Cluster Autoscaler evicts no Pod with a host path that this annotation does not name."""
 
 
 def workload_labels(ref: ObjectRef, role: str, owner: str) -> Labels:

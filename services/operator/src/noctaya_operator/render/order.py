@@ -44,7 +44,7 @@ class WriteMode(StrEnum):
     """Created once with `spec.replicas: 0` under the field manager `names.CREATE_FIELD_MANAGER`, then like
     APPLY. The object never has the field: whatever we apply, KEDA keeps it."""
     CREATE_ONCE = "CreateOnce"
-    """Created; an existing one is judged by `create_once.judge` and never changed in its spec."""
+    """Created; an existing one is judged by `create_once.adoption_patch` and never changed in its spec."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -99,32 +99,49 @@ def render_all(
         objects[names.scaler] = frontend.scaler(plan.scaling.external_scaler, max_demand=queue)
     if isinstance(plan, ServicePlan):
         objects |= _engine_objects(plan, prune=prune)
-    objects = {ref: customized(objects[ref], plan.defaults, plan.pod_templates) for ref in wanted}
-    if isinstance(plan, ServicePlan) and plan.avoided_node:
-        objects[names.backend] = off_node(objects[names.backend], plan.avoided_node)
-    if engine_labels and names.backend in objects:
-        objects[names.backend] = _labelled(objects[names.backend], engine_labels)
+    objects = {
+        ref: customized(obj, plan.defaults, plan.pod_templates)
+        for ref, obj in objects.items()
+        if ref in wanted
+    }
     modes = dict.fromkeys((names.demand_secret, names.cache_claim, names.prewarm_job), WriteMode.CREATE_ONCE)
     modes |= {ref: WriteMode.CREATE_ONCE for ref in wanted if ref.resource == CLAIM_TEMPLATES}
-    modes[names.backend] = WriteMode.CREATE_AT_ZERO
-    return tuple(
-        Rendered(
+    rendered = {
+        ref: Rendered(
             ref=ref,
-            object=with_common_metadata(objects[ref], plan.service.spec.common_metadata),
-            bare=objects[ref],
+            object=with_common_metadata(obj, plan.service.spec.common_metadata),
+            bare=obj,
             mode=modes.get(ref, WriteMode.APPLY),
-            step=step,
+            step=wanted[ref],
             controlled=not (ref == names.cache_claim and plan.service.spec.cache.retain),
             awaits_scaler=ref == names.scaled_object,
         )
-        for ref, step in wanted.items()
+        for ref, obj in objects.items()
+    }
+    if isinstance(plan, ServicePlan):
+        rendered[names.backend] = render_deployment(plan, engine_labels or {})
+    return tuple(rendered[ref] for ref in wanted)
+
+
+def render_deployment(plan: ServicePlan, labels: Mapping[str, str]) -> Rendered:
+    """Render the engine's Deployment. The `labels` go on it and on its Pods."""
+    bare = customized(render_backend(plan), plan.defaults, plan.pod_templates)
+    if plan.avoided_node:
+        bare = off_node(bare, plan.avoided_node)
+    if labels:
+        bare = _labelled(bare, labels)
+    return Rendered(
+        ref=plan.names.backend,
+        object=with_common_metadata(bare, plan.service.spec.common_metadata),
+        bare=bare,
+        mode=WriteMode.CREATE_AT_ZERO,
+        step=StepReason.APPLY_DEPLOYMENT,
     )
 
 
 def _engine_objects(plan: ServicePlan, *, prune: bool) -> dict[ObjectRef, Object]:
     names = plan.names
     objects = {
-        names.backend: render_backend(plan),
         names.backend_service: render_backend_service(plan),
         names.backend_pods: render_backend_pods_service(plan),
     }

@@ -14,12 +14,12 @@ from noctaya_api import names
 from noctaya_api.gateway_services import ListedService
 from noctaya_core.scaling.stop_order import Loss, loss_of
 
+from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.judge.outage import is_at, only_errors
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
 from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.plan.turns import FIRST_TO_STOP, NEXT_TO_STOP, deletion_cost
 from noctaya_operator.report.turns import yielding_pods
-from noctaya_operator.snapshot import FrontendSnapshot
 
 _ANSWERING: Final = range(2_000_000_000, 2_000_001_000)
 """The costs of replicas with long answers. A cost outside this unusual range counts as the user's own."""
@@ -27,10 +27,10 @@ _FORMER: Final = ("-2147483647", "-2147483646")
 """`FIRST_TO_STOP` and `NEXT_TO_STOP` up to release 0.8."""
 
 
-def deletion_costs(snapshot: FrontendSnapshot) -> dict[Key, dict[str, str | None]]:
+def deletion_costs(facts: FrontendFacts) -> dict[Key, dict[str, str | None]]:
     """Find the annotations to change so that replicas stop in the right order; None removes a cost."""
-    pods, reports = snapshot.active_pods(names.LABEL_LLMSERVICE), snapshot.gateway_health
-    yielding = set(map(key_of, yielding_pods(snapshot)))
+    pods, reports = facts.active_pods(names.LABEL_LLMSERVICE), facts.gateway_health
+    yielding = set(map(key_of, yielding_pods(facts)))
     wanted: dict[Key, str | None] = {}
     working = []
     for pod in pods:

@@ -9,11 +9,15 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.keep import time_text
+from noctaya_core.engine.tasks import stated_task
 from noctaya_core.pod_template.merge import container_of
+from noctaya_core.remote_models import fallback_problem
 
-from noctaya_operator.decide.move import keys_mounted
+from noctaya_operator.facts.facts import FrontendFacts
+from noctaya_operator.intent.move import keys_mounted
 from noctaya_operator.judge.protection import former_keys_grace_left
 from noctaya_operator.kube.objects import Key
+from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.render import shards
 from noctaya_operator.render.document import (
     DESCRIPTION_FIELD,
@@ -24,7 +28,7 @@ from noctaya_operator.render.document import (
 )
 from noctaya_operator.render.gateway import BEFORE_0_9
 from noctaya_operator.report.notices import Notices, says_the_same
-from noctaya_operator.snapshot import FrontendSnapshot, operations_addresses
+from noctaya_operator.watched import Membership, operations_addresses
 
 _WITHOUT_DESCRIPTIONS: Final = re.compile(r":v?0\.[0-6]\.[0-9]")
 """The tag of a gateway image that is pinned to a release before 0.7."""
@@ -47,28 +51,29 @@ class DocumentUpdate:
     """The addresses and operations ports of the gateway's Pods."""
 
 
-def decide_document(snapshot: FrontendSnapshot, notices: Notices) -> DocumentUpdate | None:
+def document_update(facts: FrontendFacts, plan: FrontendPlan, notices: Notices) -> DocumentUpdate | None:
     """The update for the service's LLMGateway; None without one."""
-    plan, member, placement = snapshot.plan, snapshot.membership, snapshot.plan.placement
+    member = facts.membership
+    placement = plan.placement
     if placement.gateway is None:
         return None
     files: shards.Files = {}
     if placement.step.document:
-        public = snapshot.objects.get(plan.names.public_service, {}).get("spec") or {}
+        public = facts.objects.get(plan.names.public_service, {}).get("spec") or {}
         files = render_files(
             plan,
             placement.gateway,
             addresses=public.get("clusterIPs") or (),
-            notices=_notice_files(snapshot, notices),
+            notices=_notice_files(facts, notices),
             former=None if keys_mounted(plan, member) else member.files,
-            revoke_former=former_keys_grace_left(snapshot) == 0,
-            with_fallback=not snapshot.fallback_problem,
-            with_description=_gateways_read(snapshot, [DESCRIPTION_FIELD], too_old=_WITHOUT_DESCRIPTIONS),
-            with_line=_gateways_read(snapshot, LINE_FIELDS, too_old=_WITHOUT_LINE),
-            with_priorities=_gateways_read(snapshot, [PRIORITIES_FIELD], too_old=BEFORE_0_9),
+            revoke_former=former_keys_grace_left(facts) == 0,
+            with_fallback=not why_no_fallback(plan, member),
+            with_description=_gateways_read(facts, [DESCRIPTION_FIELD], too_old=_WITHOUT_DESCRIPTIONS),
+            with_line=_gateways_read(facts, LINE_FIELDS, too_old=_WITHOUT_LINE),
+            with_priorities=_gateways_read(facts, [PRIORITIES_FIELD], too_old=BEFORE_0_9),
         )
     # A turn waits for its notice, and held requests wait for the end of one.
-    in_turn = snapshot.turns.turn is not None or snapshot.status.turn is not None
+    in_turn = facts.turn_orders.turn is not None or facts.status.turn is not None
     urgent: tuple[str, ...] = (*shards.URGENT, shards.PREWARMING) if in_turn else shards.URGENT
     if notices.awaits_update:
         urgent = (*shards.URGENT, shards.PREWARMING, shards.DOCUMENT)
@@ -84,11 +89,19 @@ def decide_document(snapshot: FrontendSnapshot, notices: Notices) -> DocumentUpd
     )
 
 
-def _gateways_read(snapshot: FrontendSnapshot, fields: Sequence[str], *, too_old: re.Pattern[str]) -> bool:
+def why_no_fallback(plan: FrontendPlan, member: Membership) -> str:
+    """Say why a service works without the fallback that it names; empty if it has none or can use it."""
+    if (fallback := plan.endpoint.fallback) is None:
+        return ""
+    served = {fallback} if member.fallback_served and plan.placement.step.document else set()
+    return fallback_problem(plan.names.service, fallback, [stated_task(plan.engine.variables)], served)
+
+
+def _gateways_read(facts: FrontendFacts, fields: Sequence[str], *, too_old: re.Pattern[str]) -> bool:
     """Tell whether no Pod of an earlier release is left, which would refuse a document with these fields."""
-    member = snapshot.membership
+    member = facts.membership
     # A webhook may put another registry before the image's name.
-    own = snapshot.plan.defaults.images.gateway.rpartition("/")[2]
+    own = facts.plan.defaults.images.gateway.rpartition("/")[2]
     if too_old.search(own):
         return False
     if any(f'"{field}":' in member.files.get(shards.DOCUMENT, "") for field in fields):
@@ -97,12 +110,12 @@ def _gateways_read(snapshot: FrontendSnapshot, fields: Sequence[str], *, too_old
     return all(image.rpartition("/")[2] == own for image in images)
 
 
-def _notice_files(snapshot: FrontendSnapshot, notices: Notices) -> shards.Files:
-    before, now = snapshot.membership.files, snapshot.now
+def _notice_files(facts: FrontendFacts, notices: Notices) -> shards.Files:
+    before, now = facts.membership.files, facts.now
     former = before.get(shards.PREWARMING)
     same = says_the_same(former, notices.notice, now=now)
-    pending = [activation.id for activation in notices.activations if activation.ended is None]
-    leaving = snapshot.plan.placement.step.leaving
+    pending = [activation.id for activation in facts.activations if activation.ended is None]
+    leaving = facts.plan.placement.step.leaving
     return {
         shards.FAILURE: render_failure(notices.failure, pending, notices.generation),
         shards.PREWARMING: (former if same else notices.notice) or "",

@@ -29,10 +29,10 @@ from noctaya_api.v1alpha1.llmservice_status import (
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_api.v1alpha1.llmservice_variants import VariantState
 
+from noctaya_operator.cluster.conditions import failure_of
+from noctaya_operator.facts.facts import Facts
 from noctaya_operator.judge.activation_record import finished_activations
-from noctaya_operator.judge.conditions import failure_of
 from noctaya_operator.report.status import open_failure
-from noctaya_operator.snapshot import Snapshot
 
 _WARNED_OF = frozenset({*map(str, ObservationReason), str(StepReason.PREWARM_FAILED)})
 
@@ -77,10 +77,10 @@ def events_of(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
             yield Event("Normal", EventReason.WOKEN, EventAction.OBSERVE_ACTIVATION, "woke from standby")
 
 
-def cache_events(snapshot: Snapshot) -> Iterator[Event]:
+def cache_events(facts: Facts) -> Iterator[Event]:
     """Yield the Event of a pass that deletes a stranded claim."""
-    if snapshot.stranded_cache and snapshot.plan.service.spec.cache.replace_stranded:
-        note = f"{snapshot.stranded_cache}; the claim is replaced, and the weights are downloaded again"
+    if facts.cache.stranded and facts.plan.service.spec.cache.replace_stranded:
+        note = f"{facts.cache.stranded}; the claim is replaced, and the weights are downloaded again"
         yield Event("Normal", EventReason.CACHE_REPLACED, EventAction.REPLACE_CACHE, note)
 
 

@@ -12,12 +12,12 @@ from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.base import Condition
 from noctaya_api.v1alpha1.llmgateway import LLMGatewayStatus
 
-from noctaya_operator.judge.conditions import Verdict, set_conditions, stored_status, with_stalled
-from noctaya_operator.judge.diagnose import diagnose_pod
+from noctaya_operator.cluster.conditions import Verdict, set_conditions, stored_status, with_stalled
+from noctaya_operator.cluster.symptoms import pod_symptom
+from noctaya_operator.judge.admission import PodRefusal
 from noctaya_operator.kube.objects import Object, generation_of
 from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.plan.keys import key_problems
-from noctaya_operator.snapshot import PodRefusal
 
 MAX_UNREACHABLE_NAMES: Final = 100
 
@@ -77,7 +77,7 @@ def _conditions(stored: Object, ready: Verdict, failure: Verdict | None, now: da
 def _pod_failure(pods: Sequence[Object], scalers: Sequence[Object]) -> Verdict | None:
     """Why no gateway or no scaler will become ready by itself."""
     findings = (
-        diagnose_pod(pod, container=container)
+        pod_symptom(pod, container=container)
         for part, container in ((pods, names.CONTAINER_GATEWAY), (scalers, names.CONTAINER_SCALER))
         if not any(map(is_ready, part))
         for pod in part
@@ -89,7 +89,7 @@ def _pod_failure(pods: Sequence[Object], scalers: Sequence[Object]) -> Verdict |
 def _ready(pods: Sequence[Object], scalers: Sequence[Object], services: int, remote_models: int) -> Verdict:
     ready = sum(map(is_ready, pods))
     if not ready:
-        why = min((diagnose_pod(pod, container=names.CONTAINER_GATEWAY) for pod in pods), default=None)
+        why = min((pod_symptom(pod, container=names.CONTAINER_GATEWAY) for pod in pods), default=None)
         message = f"no gateway Pod is ready: {why.message if why else 'there is none yet'}"
         return Verdict(False, GatewayReason.STARTING, message)
     if not any(map(is_ready, scalers)):

@@ -5,20 +5,20 @@ from collections.abc import Sequence
 from noctaya_api.conditions import SettingsReason
 from noctaya_core.gateway_overrides import missing_tls
 
-from noctaya_operator.judge.conditions import Verdict
+from noctaya_operator.cluster.conditions import Verdict
+from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.allowed_metadata import is_allowed
 from noctaya_operator.render.common_metadata import asked_metadata
-from noctaya_operator.snapshot import FrontendSnapshot
 
 
-def ignored_settings(snapshot: FrontendSnapshot) -> Verdict | None:
+def ignored_settings(facts: FrontendFacts) -> Verdict | None:
     """Report a service's missing mTLS, or else the keys that its objects don't get."""
-    plan = snapshot.plan
+    plan = facts.plan
     gateway = plan.placement.gateway
     if gateway is not None and (message := missing_tls(plan.service, gateway)):
         return Verdict(False, SettingsReason.SCALER_TLS_IGNORED, message)
-    return ignored_metadata(snapshot.service, plan.defaults.allowed_metadata_keys)
+    return ignored_metadata(facts.service, plan.defaults.allowed_metadata_keys)
 
 
 def ignored_metadata(owner: Object, patterns: Sequence[str]) -> Verdict | None:

@@ -28,18 +28,18 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, WaitCause
-from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.keep import time_text
 from noctaya_api.messages.probe import ProbeNotice
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_core.cluster.waits import WAITS, Outlook
 
-from noctaya_operator.judge.conditions import FAILURE_DELAY, failure_of
-from noctaya_operator.judge.pod_wait import SENTENCES, created_at, without_quotes
+from noctaya_operator.cluster.conditions import FAILURE_DELAY, failure_of
+from noctaya_operator.decide.outcome import Outcome
+from noctaya_operator.facts.facts import Facts, FrontendFacts
+from noctaya_operator.facts.pod_wait import SENTENCES
 from noctaya_operator.judge.prewarm import prewarm_failure, size_text
 from noctaya_operator.judge.standby import residents
-from noctaya_operator.judge.state import ServiceState
-from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
+from noctaya_operator.kube.objects import Key, Object, annotations_of, created_at, deleting, key_of
 from noctaya_operator.kube.pods import address_of, finished, ip_of
 from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -48,8 +48,8 @@ from noctaya_operator.render.gateway import render_engine_file
 from noctaya_operator.report.deletion_costs import deletion_costs
 from noctaya_operator.report.probe_notice import probe_notice
 from noctaya_operator.report.turns import download_notice, node_notice, turn_notice
-from noctaya_operator.report.update_notice import repair_hold, update_hold
-from noctaya_operator.snapshot import FrontendSnapshot, Snapshot, operations_addresses, soonest
+from noctaya_operator.report.update_notice import UpdateHold, repair_hold, update_hold
+from noctaya_operator.watched import operations_addresses, soonest
 
 LIMIT: Final = 512
 """Characters of a text: it is shown to clients."""
@@ -69,8 +69,6 @@ class Notices:
 
     gateways: Sequence[tuple[str, int]]
     """Addresses and operations ports of its own gateway Pods."""
-    activations: Sequence[ListedActivation]
-    """Those that a failure is about."""
     failure: str | None
     """Why its activations can't succeed."""
     notice: str | None
@@ -89,80 +87,118 @@ class Notices:
 
 
 def notices_of(
-    snapshot: FrontendSnapshot, state: ServiceState, status: LLMServiceStatus, *, retry: float | None
+    facts: FrontendFacts, outcome: Outcome, status: LLMServiceStatus
 ) -> tuple[Notices, float | None]:
-    """The notices, and the seconds until time alone changes one of them or a Pod's annotation.
-
-    `status` is the new one; `retry` are the seconds until a failed download is tried again.
-    """
-    plan, now, override, pod_wait = snapshot.plan, snapshot.now, snapshot.plan.override, snapshot.pod_wait
-    why, wait, notice = _fatal_activation_reason(plan, state, now), 0.0, None
-    if why is not None and not override.asleep and not state.hopeless:
-        degraded = failure_of(status)
-        since = datetime.fromisoformat(degraded.last_transition_time) if degraded is not None else now
-        wait = FAILURE_DELAY - (now - since).total_seconds()
-    unplaced = _unplaced_download(snapshot) if state.held and not state.backend.ready else None
-    if state.refusal and state.refusal.fails_requests and not (state.backend.ready or override.asleep):
-        why, wait = state.refusal.message[:LIMIT], 0.0
-        unplaced = why if state.held else None
-    if why is None and unplaced is not None:
-        why = unplaced
-    hold = update_hold(snapshot, state) or repair_hold(snapshot, state)
-    if hold is not None and hold.hides_failures:
-        why = None
-    failure = without_quotes(why, pod_wait)[:LIMIT].strip() if why is not None and wait <= 0 else None
-    if override.asleep:
-        notice = _notice(override.asleep_message, override.asleep_until, state=names.NOTICE_ASLEEP)
-    elif unplaced is not None:
-        notice = _notice(unplaced, None, state=names.NOTICE_FAILED)
-    elif state.held and pod_wait is not None and pod_wait.download:
-        message = f"the download of the model waits for room: {SENTENCES[pod_wait.cause]}"
-        coming = pod_wait.cause == WaitCause.NODE_COMING
-        notice = node_notice(message, now).text() if coming else _notice(message, None)
-    elif state.held and state.job is not JobState.FAILED:
-        size, eta = (state.prewarm.bytes_total, state.prewarm.eta_seconds) if state.prewarm else (None, None)
-        message = "the weights of the model are being downloaded" + (f" ({size_text(size)})" if size else "")
-        notice = _notice(message, None if eta is None else now + timedelta(seconds=eta))
-    elif state.held and failure is not None:
-        retry_at = None if retry is None else now + timedelta(seconds=retry)
-        notice = _notice(failure, retry_at, state=names.NOTICE_FAILED)
-    elif state.downloading and not state.backend.ready and snapshot.turns.draining is None:
-        # Unlike the notice of a Job, this one keeps the demand, without which the download would be stopped.
-        notice = download_notice(now).text()
-    elif hold is not None:
-        notice = hold.notice(turn_notice(snapshot), now)
-    else:
-        notice = turn_notice(snapshot)
+    """Make the notices for the new `status`, and count the seconds until time alone changes one."""
+    engine = outcome.orders.plan.engine
+    hold = update_hold(facts, outcome) or repair_hold(facts, outcome)
+    why, wait = next(_failures(facts, outcome, status), (None, 0.0))
+    is_withheld = wait > 0 or (hold is not None and hold.hides_failures)
+    failure = None if why is None or is_withheld else why[:LIMIT].strip()
     notices = Notices(
-        gateways=operations_addresses(snapshot.gateway_pods),
-        activations=snapshot.activations,
+        gateways=operations_addresses(facts.gateway_pods),
         failure=failure,
-        notice=notice,
-        leaving=_addresses(state.terminating),
-        running=_addresses(state.backend.pods)
-        if plan.engine.ready_by_probe or plan.engine.supervised
-        else "",
-        resident=bool(residents(snapshot)),
+        notice=next(_reasons_to_wait(facts, outcome, failure, hold), None),
+        leaving=_addresses(filter(deleting, facts.engines)),
+        running=_addresses(outcome.backend.pods) if engine.ready_by_probe or engine.supervised else "",
+        resident=bool(residents(facts)),
         generation=failed.revision if (failed := status.failed_start) and failed.superseded else None,
         awaits_update=hold is not None,
-        probe=probe_notice(snapshot),
+        probe=probe_notice(facts, outcome.judgment),
     )
     return notices, soonest(
-        wait if wait > 0 else None, hold.requeue_after if hold else None, policy_nudges(snapshot)[1]
+        wait if wait > 0 else None, hold.requeue_after if hold else None, policy_nudges(facts)[1]
     )
 
 
-def _unplaced_download(snapshot: FrontendSnapshot) -> str | None:
+def _failures(
+    facts: FrontendFacts, outcome: Outcome, status: LLMServiceStatus
+) -> Iterator[tuple[str, float]]:
+    """List why no activation can succeed, with the seconds until gateways hear it. The upper one wins."""
+    if outcome.backend.ready:
+        return
+    override = facts.plan.override
+    found = outcome.finding
+    degraded = failure_of(status)
+    lasted = facts.age(degraded.last_transition_time) if degraded else 0.0
+    delay = 0.0 if outcome.hopeless else FAILURE_DELAY - lasted
+
+    if override.asleep:
+        # Requests wait for the end of a sleep if that comes before their timeout.
+        timeout = timedelta(seconds=facts.plan.scaling.activation_timeout.seconds)
+        if override.asleep_until is None or override.asleep_until - facts.now > timeout:
+            yield override.asleep_message, 0.0
+    elif outcome.refusal and outcome.refusal.fails_requests:
+        yield outcome.refusal.message, 0.0
+    elif found.reason is ObservationReason.NODE_LOST:
+        # A replica that can move to another node will answer.
+        if outcome.judgment.stranded:
+            yield found.for_clients, delay
+    elif found.hard:
+        # An engine that runs again may load this time.
+        if outcome.hopeless or not (outcome.backend.trying or outcome.judgment.downloading):
+            yield found.for_clients, delay
+    elif outcome.held and outcome.job is JobState.FAILED:
+        yield prewarm_failure(outcome.prewarm), delay
+    if outcome.held and (unplaced := _unplaced_download(facts)):
+        yield unplaced, 0.0
+
+
+def _reasons_to_wait(
+    facts: FrontendFacts, outcome: Outcome, failure: str | None, hold: UpdateHold | None
+) -> Iterator[str]:
+    """List the notices that tell clients why they wait. The upper one wins."""
+    override = facts.plan.override
+    turns = outcome.judgment.turns
+    if override.asleep:
+        yield _notice(override.asleep_message, override.asleep_until, state=names.NOTICE_ASLEEP)
+    if outcome.held:
+        yield from _of_download(facts, outcome, failure)
+    if outcome.judgment.downloading and not outcome.backend.ready and turns.draining is None:
+        # Unlike the notice of a Job, this one keeps the demand, without which the download would be stopped.
+        yield download_notice(facts.now).text()
+    of_turn = turn_notice(facts, turns)
+    if hold is not None:
+        yield hold.notice(of_turn, facts.now).text()
+    if of_turn is not None:
+        yield of_turn.text()
+
+
+def _of_download(facts: FrontendFacts, outcome: Outcome, failure: str | None) -> Iterator[str]:
+    """List the notices about the Job for which a service is held."""
+    now = facts.now
+    if not outcome.backend.ready:
+        if outcome.refusal and outcome.refusal.fails_requests:
+            yield _notice(outcome.refusal.message[:LIMIT], None, state=names.NOTICE_FAILED)
+        if unplaced := _unplaced_download(facts):
+            yield _notice(unplaced, None, state=names.NOTICE_FAILED)
+    if (wait := facts.pod_wait) is not None and wait.download:
+        message = f"the download of the model waits for room: {SENTENCES[wait.cause]}"
+        is_coming = wait.cause == WaitCause.NODE_COMING
+        yield node_notice(message, now).text() if is_coming else _notice(message, None)
+    if outcome.job is not JobState.FAILED:
+        size = outcome.prewarm.bytes_total if outcome.prewarm else None
+        eta = outcome.prewarm.eta_seconds if outcome.prewarm else None
+        message = "the weights of the model are being downloaded" + (f" ({size_text(size)})" if size else "")
+        yield _notice(message, None if eta is None else now + timedelta(seconds=eta))
+    if failure is not None:
+        retry_at = None if outcome.retry_after is None else now + timedelta(seconds=outcome.retry_after)
+        yield _notice(failure, retry_at, state=names.NOTICE_FAILED)
+
+
+def _unplaced_download(facts: FrontendFacts) -> str | None:
     """Say why the download gets no node, once an autoscaler has had its time; None if it may get a node."""
-    wait, now = snapshot.pod_wait, snapshot.now
+    wait, now = facts.pod_wait, facts.now
     if wait is None or not wait.download or WAITS[wait.cause].outlook is not Outlook.NO_NODE_SUITS:
         return None
-    ages = (now - created_at(pod, now) for pod in snapshot.pods if key_of(pod).name == wait.pod)
+    ages = (now - created_at(pod, now) for pod in facts.pods if key_of(pod).name == wait.pod)
     overdue = any(age >= NODE_GRACE for age in ages)
     return f"the download of the model gets no node: {SENTENCES[wait.cause]}" if overdue else None
 
 
-def annotation_changes(snapshot: FrontendSnapshot, notices: Notices) -> dict[Key, dict[str, str | None]]:
+def annotation_changes(
+    facts: FrontendFacts, plan: FrontendPlan, notices: Notices
+) -> dict[Key, dict[str, str | None]]:
     """The annotations to change on gateway Pods that lack a notice, and on replicas; None removes one."""
     replicas = {
         names.ANNOTATION_LEAVING_REPLICAS: notices.leaving or None,
@@ -170,33 +206,31 @@ def annotation_changes(snapshot: FrontendSnapshot, notices: Notices) -> dict[Key
         names.ANNOTATION_PROBE: notices.probe.text() if notices.probe else None,
     }
     # The pass of a refused service doesn't know which revision runs, so it leaves this annotation alone.
-    if isinstance(snapshot, Snapshot) and snapshot.plan.initial_engine is not None:
-        replicas[names.ANNOTATION_RUNNING_ENGINE] = render_engine_file(snapshot.plan.engine)
-    changes = deletion_costs(snapshot)
-    for replica, nudge in policy_nudges(snapshot)[0].items():
+    if isinstance(facts, Facts) and plan.initial_engine is not None:
+        replicas[names.ANNOTATION_RUNNING_ENGINE] = render_engine_file(plan.engine)
+    changes = deletion_costs(facts)
+    for replica, nudge in policy_nudges(facts)[0].items():
         changes[replica] = changes.get(replica, {}) | nudge
-    for pod in snapshot.gateway_pods:
+    for pod in facts.gateway_pods:
         present = annotations_of(pod)
         if notices.failure is None:
             change = failure_change(present, render_failure(None, (), notices.generation) or None, of=None)
         else:
-            change = failure_change(
-                present, notices.failure, of=snapshot.open_activations.get(address_of(pod))
-            )
+            change = failure_change(present, notices.failure, of=facts.open_activations.get(address_of(pod)))
         change |= {name: text for name, text in replicas.items() if present.get(name) != text}
-        if not says_the_same(present.get(names.ANNOTATION_PREWARMING), notices.notice, now=snapshot.now):
+        if not says_the_same(present.get(names.ANNOTATION_PREWARMING), notices.notice, now=facts.now):
             change[names.ANNOTATION_PREWARMING] = notices.notice
         if change:
             changes[key_of(pod)] = change
-    for key, text in _outdated_tables(snapshot):
+    for key, text in _outdated_tables(facts, plan):
         changes.setdefault(key, {})[names.ANNOTATION_VARIANTS] = text
     return changes
 
 
-def _outdated_tables(snapshot: FrontendSnapshot) -> Iterator[tuple[Key, str]]:
+def _outdated_tables(facts: FrontendFacts, plan: FrontendPlan) -> Iterator[tuple[Key, str]]:
     """Yield the gateways that lack the table of variants. One that terminates may still hold requests."""
-    readers = [pod for pod in snapshot.pods if names.ANNOTATION_READS_VARIANTS in annotations_of(pod)]
-    text = snapshot.plan.variants.text() if snapshot.plan.variants else "{}"
+    readers = [pod for pod in facts.pods if names.ANNOTATION_READS_VARIANTS in annotations_of(pod)]
+    text = plan.variants.text() if plan.variants else "{}"
     for pod in readers:
         if not finished(pod) and annotations_of(pod).get(names.ANNOTATION_VARIANTS) != text:
             yield key_of(pod), text
@@ -229,24 +263,6 @@ def _notice(message: str, ready_at: datetime | None, **fields: str) -> str:
     return json.dumps(fields, ensure_ascii=False)
 
 
-def _fatal_activation_reason(plan: FrontendPlan, state: ServiceState, now: datetime) -> str | None:
-    """Why an activation can't succeed, None when it may."""
-    if state.backend.ready > 0:
-        return None
-    if plan.override.asleep:
-        until, timeout = (
-            plan.override.asleep_until,
-            timedelta(seconds=plan.scaling.activation_timeout.seconds),
-        )
-        return None if until is not None and until - now <= timeout else plan.override.asleep_message
-    if state.finding.reason is ObservationReason.NODE_LOST:
-        return state.finding.message if state.stranded else None
-    if state.finding.hard:
-        trying = state.backend.trying or state.downloading
-        return None if trying and not state.hopeless else state.finding.message
-    return prewarm_failure(state.prewarm) if state.held and state.job is JobState.FAILED else None
-
-
 def says_the_same(current: str | None, wanted: str | None, *, now: datetime) -> bool:
     """Whether the current notice is close enough to the wanted one to stay."""
     if current == wanted or current is None or wanted is None:
@@ -276,14 +292,14 @@ def _parsed(notice: str) -> dict[str, Any] | None:
         return None
 
 
-def policy_nudges(snapshot: FrontendSnapshot) -> tuple[dict[Key, dict[str, str | None]], float | None]:
+def policy_nudges(facts: FrontendFacts) -> tuple[dict[Key, dict[str, str | None]], float | None]:
     """The annotations to change on running replicas, and the seconds until the next is due."""
-    if (files := snapshot.objects.get(snapshot.plan.names.standby_files)) is None:
+    if (files := facts.objects.get(facts.plan.names.standby_files)) is None:
         return {}, None
     digest = hashlib.sha256(json.dumps(files.get("data"), sort_keys=True).encode()).hexdigest()[:16]
-    now, requeue_after = snapshot.now.timestamp(), None
+    now, requeue_after = facts.now.timestamp(), None
     changes: dict[Key, dict[str, str | None]] = {}
-    for pod in residents(snapshot):
+    for pod in residents(facts):
         sent, last = _sent(annotations_of(pod).get(names.ANNOTATION_STANDBY_POLICY, ""), digest)
         if sent > len(REPEAT_AFTER):
             continue

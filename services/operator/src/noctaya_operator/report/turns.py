@@ -28,13 +28,14 @@ from noctaya_core.turns.messages import (
     yielding_notice,
 )
 
-from noctaya_operator.judge.activation_record import device_seconds, records_of
-from noctaya_operator.judge.pod_wait import SENTENCES, is_node_coming, is_passing, pulls_on_new_node
+from noctaya_operator.cluster.conditions import records_of
+from noctaya_operator.facts.facts import FrontendFacts
+from noctaya_operator.facts.pod_wait import SENTENCES, is_node_coming, is_passing, pulls_on_new_node
+from noctaya_operator.judge.activation_record import device_seconds
 from noctaya_operator.judge.turns import OWN_OBSTACLES
 from noctaya_operator.kube.objects import Object, key_of
 from noctaya_operator.kube.pods import ip_of, node_of
 from noctaya_operator.plan.turns import TurnOrders
-from noctaya_operator.snapshot import FrontendSnapshot, engines
 
 
 def turn_status(orders: TurnOrders, before: LLMServiceStatus) -> TurnStatus | None:
@@ -57,27 +58,27 @@ def turn_status(orders: TurnOrders, before: LLMServiceStatus) -> TurnStatus | No
     )
 
 
-def turn_notice(snapshot: FrontendSnapshot) -> str | None:
-    """The text for the gateways of a service that yields or waits; None for any other."""
-    orders, now = snapshot.turns, snapshot.now.timestamp()
+def turn_notice(facts: FrontendFacts, orders: TurnOrders) -> TurnNotice | None:
+    """The notice for the gateways of a service that yields or waits; None for any other."""
+    now = facts.now.timestamp()
     if (turn := orders.draining) is not None:
-        addresses = sorted(filter(None, map(ip_of, yielding_pods(snapshot))))
+        addresses = sorted(filter(None, map(ip_of, yielding_pods(facts))))
         # Without addresses the notice would be about all replicas.
         drain = yielding_notice(turn, now, addresses=addresses, room=orders.room)
-        return drain.text() if addresses or not turn.keeps else None
-    if pulls_on_new_node(snapshot):
-        return node_notice("the model's new node pulls the engine's image", snapshot.now).text()
-    if (explained := _pod_notice(snapshot)) is not None:
-        return explained.text()
+        return drain if addresses or not turn.keeps else None
+    if pulls_on_new_node(facts):
+        return node_notice("the model's new node pulls the engine's image", facts.now)
+    if (explained := _pod_notice(facts, orders)) is not None:
+        return explained
     if orders.wait is None:
         return None
-    notice = waiting_notice(orders.wait, now, start_seconds=_start_seconds(snapshot.status), room=orders.room)
-    return notice.model_copy(update={"message": notice.message + _cause(orders)}).text()
+    notice = waiting_notice(orders.wait, now, start_seconds=_start_seconds(facts.status), room=orders.room)
+    return notice.model_copy(update={"message": notice.message + _cause(orders)})
 
 
-def _pod_notice(snapshot: FrontendSnapshot) -> TurnNotice | None:
+def _pod_notice(facts: FrontendFacts, orders: TurnOrders) -> TurnNotice | None:
     """Say why no replica has a node; None if one has, or if the turn's own notice says more."""
-    wait, turn, pods = snapshot.pod_wait, snapshot.turns.wait, snapshot.backend_pods
+    wait, turn, pods = facts.pod_wait, orders.wait, facts.backend_pods
     if wait is None or wait.download:
         return None
     if node_of(pods) and (wait.cause != WaitCause.REJECTED_BY_KUBELET or any(map(ip_of, pods))):
@@ -86,10 +87,10 @@ def _pod_notice(snapshot: FrontendSnapshot) -> TurnNotice | None:
         return None
     message = f"the model waits for room: {SENTENCES[wait.cause]}"
     if is_node_coming(wait):
-        return node_notice(message, snapshot.now)
+        return node_notice(message, facts.now)
     # An admission long after the last client has left would rent a node in vain.
-    if is_passing(wait) and not snapshot.turns.deserted:
-        return TurnNotice(message=message, renewal=_renewal(snapshot.now))
+    if is_passing(wait) and not orders.deserted:
+        return TurnNotice(message=message, renewal=_renewal(facts.now))
     return TurnNotice(message=message, queued=False)
 
 
@@ -116,10 +117,10 @@ def _turn_says_more(obstacle: Obstacle | None, wait: PodWait) -> bool:
     return obstacle not in OWN_OBSTACLES or WAITS[wait.cause].has_amounts
 
 
-def yielding_pods(snapshot: FrontendSnapshot) -> Sequence[Object]:
+def yielding_pods(facts: FrontendFacts) -> Sequence[Object]:
     """List the replicas that stop in the service's turn while others stay."""
-    turn = snapshot.turns.draining
-    return [pod for pod in engines(snapshot.pods) if turn is not None and key_of(pod).name in turn.replicas]
+    turn = facts.turn_orders.draining
+    return [pod for pod in facts.engines if turn is not None and key_of(pod).name in turn.replicas]
 
 
 def _start_seconds(status: LLMServiceStatus) -> float | None:

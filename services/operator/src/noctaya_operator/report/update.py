@@ -10,7 +10,7 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, UpdateStatus
 from noctaya_core.update.states import WENT_BACK
 
-from noctaya_operator.judge.conditions import Verdict, failure_of, set_conditions, stored_status
+from noctaya_operator.cluster.conditions import Verdict, failure_of, set_conditions, stored_status
 from noctaya_operator.kube.objects import Object
 
 _FAILS_TOO: Final = "The previous revision has taken its place, but fails too."
@@ -37,14 +37,6 @@ def with_update(
     stored = [each for each in stored_status(LLMServiceStatus, service).conditions if each.type in verdicts]
     conditions = (*status.conditions, *set_conditions(service, stored, verdicts, now))
     return status.model_copy(update={"conditions": list({each.type: each for each in conditions}.values())})
-
-
-def without_failed_update(status: LLMServiceStatus, update: UpdateStatus | None) -> LLMServiceStatus:
-    """Remove those conditions again, so that a pass doesn't blame the revision that runs for them."""
-    if status.update is None or (update is not None and update.state is UpdateState.FAILED):
-        return status
-    others = [each for each in status.conditions if each.reason != ObservationReason.UPDATE_FAILED]
-    return status.model_copy(update={"conditions": others})
 
 
 def rolled_back(update: UpdateStatus, service: Object, now: datetime) -> LLMServiceStatus:

@@ -15,10 +15,10 @@ from noctaya_api.turn_limits import RENEW_SECONDS
 from noctaya_api.v1alpha1.llmservice_repair import RepairState
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
-from noctaya_operator.judge.state import ServiceState
+from noctaya_operator.decide.outcome import Outcome
+from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.judge.verdict import Failed, Progressing
 from noctaya_operator.kube.objects import metadata_of, time_of
-from noctaya_operator.snapshot import FrontendSnapshot, Snapshot
 
 TIME_TO_JUDGE: Final = 75.0
 """Seconds within which a revision is rolled back if its Pod is refused or fits no node."""
@@ -40,23 +40,23 @@ class UpdateHold:
     """Whether a failure may be that of a revision which is about to be replaced."""
     requeue_after: float
 
-    def notice(self, turn: str | None, now: datetime) -> str:
+    def notice(self, turn: TurnNotice | None, now: datetime) -> TurnNotice:
         """Make the notice, unless that of a `turn` drains replicas or stops the timeouts already."""
-        if turn is not None and ((other := TurnNotice.model_validate_json(turn)).queued or other.drain):
+        if turn is not None and (turn.queued or turn.drain):
             return turn
         renewal = int(now.timestamp() // RENEW_SECONDS)
-        return TurnNotice(message=self.message, update=True, renewal=renewal).text()
+        return TurnNotice(message=self.message, update=True, renewal=renewal)
 
 
-def update_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold | None:
+def update_hold(facts: FrontendFacts, outcome: Outcome) -> UpdateHold | None:
     """Decide whether requests wait for the outcome of an update; None if they wait as for any start."""
-    update = snapshot.update if isinstance(snapshot, Snapshot) else None
+    update = facts.update
     if update is None or update.good_plan is None:
         return None
-    backend = state.backend
-    if backend.ready or not backend.desired or state.held or snapshot.plan.override.asleep:
+    backend = outcome.backend
+    if backend.ready or not backend.desired or outcome.held or facts.plan.override.asleep:
         return None
-    age = (snapshot.now - datetime.fromisoformat(update.status.since)).total_seconds()
+    age = facts.age(update.status.since)
     match update.status.state:
         case UpdateState.ROLLED_BACK if age < TIME_TO_GO_BACK:
             return UpdateHold(message=_GOING_BACK, hides_failures=True, requeue_after=TIME_TO_GO_BACK - age)
@@ -64,18 +64,18 @@ def update_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold |
             may_go_back = update.status.state is UpdateState.UNTRIED or age < TIME_TO_JUDGE
             may_go_back |= update.status.blocked_since is not None
             # A longer wait for capacity ends in no rollback, so it must not keep requests for ever.
-            if may_go_back or _is_start_under_way(snapshot, state):
+            if may_go_back or _is_start_under_way(facts, outcome):
                 return UpdateHold(message=_TRYING, hides_failures=may_go_back, requeue_after=RENEW_SECONDS)
     return None
 
 
-def repair_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold | None:
+def repair_hold(facts: FrontendFacts, outcome: Outcome) -> UpdateHold | None:
     """Let requests wait for the check of the cache, and give the start after a step its whole time."""
-    repair = snapshot.repair if isinstance(snapshot, Snapshot) else None
-    if repair is None or state.backend.ready or not state.backend.desired:
+    repair = outcome.orders.repair
+    if repair is None or outcome.backend.ready or not outcome.backend.desired:
         return None
-    age = (snapshot.now - datetime.fromisoformat(repair.since)).total_seconds()
-    left = snapshot.plan.scaling.activation_timeout.seconds - age
+    age = facts.age(repair.since)
+    left = facts.plan.scaling.activation_timeout.seconds - age
     match repair.state:
         case RepairState.REPAIRING:
             again = float(RENEW_SECONDS)
@@ -86,9 +86,9 @@ def repair_hold(snapshot: FrontendSnapshot, state: ServiceState) -> UpdateHold |
     return UpdateHold(message=_REPAIRING, hides_failures=False, requeue_after=again)
 
 
-def _is_start_under_way(snapshot: FrontendSnapshot, state: ServiceState) -> bool:
+def _is_start_under_way(facts: FrontendFacts, outcome: Outcome) -> bool:
     """Tell whether a replica has its capacity, or a former one is about to free it."""
-    if isinstance(state.verdict, Progressing | Failed):
+    if isinstance(outcome.verdict, Progressing | Failed):
         return True
-    ends = (time_of(metadata_of(pod).get("deletionTimestamp")) for pod in state.terminating)
-    return any(end is not None and snapshot.now < end + STUCK_AFTER for end in ends)
+    ends = (time_of(metadata_of(pod).get("deletionTimestamp")) for pod in facts.engines)
+    return any(end is not None and facts.now < end + STUCK_AFTER for end in ends)

@@ -8,8 +8,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_operator.judge.adapters import missed_folders_at
-from noctaya_operator.judge.pod_wait import created_at
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, created_at
 from noctaya_operator.plan.adapter_record import Base, Launch, Presence, Version
 
 TABLE_DELAY: Final = timedelta(minutes=2)

@@ -15,15 +15,17 @@ from noctaya_api.conditions import StepReason
 from noctaya_api.model_source import Scheme
 from noctaya_api.v1alpha1.llmservice_repair import RepairStatus, RepairStep
 
-from noctaya_operator.decide.repair.record import age, is_checking
 from noctaya_operator.decide.writes import Verb, Write, owned
-from noctaya_operator.judge.blame import Suspect, blame, has_served, last_load
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.intent.repair import is_checking
+from noctaya_operator.judge.diagnosis import Blame, Suspect, has_served, last_load
 from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting
 from noctaya_operator.kube.pods import container_runs, node_of
 from noctaya_operator.ownership import is_orphan_of
 from noctaya_operator.plan.download import JobState, job_state, last_report
+from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.repair import kernel_directory, render_repair_job
-from noctaya_operator.snapshot import Snapshot, engines, pods_of
+from noctaya_operator.watched import pods_of
 
 START_WITHIN: Final = 60.0
 """Seconds after which the repair goes on without a check that doesn't run."""
@@ -47,25 +49,25 @@ class Findings:
         return [step for step, is_done in steps.items() if is_done]
 
 
-def arguments(snapshot: Snapshot, suspects: Suspect) -> list[str]:
+def arguments(facts: Facts, suspects: Suspect) -> list[str]:
     """List the agent's arguments for the suspects that are ours to repair; empty if none is."""
-    plan = snapshot.plan
+    plan = facts.plan
     if plan.cache is None or plan.cache.per_replica:
         return []
     if plan.source.claim and plan.source.claim == plan.cache.claim_name:
         return []  # nothing is written to the volume of a source
-    args = _weights_arguments(snapshot) if Suspect.WEIGHTS in suspects else []
-    if args and (loaded := last_load(snapshot)):
+    args = _weights_arguments(facts) if Suspect.WEIGHTS in suspects else []
+    if args and (loaded := last_load(facts)):
         args += ["--loaded-at", str(int(loaded.timestamp()))]
     if Suspect.KERNELS in suspects and plan.serving.keeps_compiled:
         args += ["--kernels", kernel_directory(plan, plan.cache)]
     return args
 
 
-def findings(snapshot: Snapshot, repair: RepairStatus) -> Findings | None:
+def findings(facts: Facts, repair: RepairStatus) -> Findings | None:
     """Read the result of the check; None while it is to come."""
-    job = _job_of(repair, snapshot)
-    pods = pods_of(job, snapshot.pods)
+    job = _job_of(repair, facts)
+    pods = pods_of(job, facts.pods)
     if (report := last_report(pods)) is not None:
         found = report.findings.split()
         return Findings(
@@ -78,45 +80,46 @@ def findings(snapshot: Snapshot, repair: RepairStatus) -> Findings | None:
         return Findings()
     if any(container_runs(pod, names.CONTAINER_PREWARM) for pod in pods):
         return None
-    return None if age(repair, snapshot) < START_WITHIN else Findings()
+    return None if facts.age(repair.since) < START_WITHIN else Findings()
 
 
-def job_writes(snapshot: Snapshot, repair: RepairStatus | None) -> Iterator[Write]:
+def job_writes(
+    facts: Facts, plan: ServicePlan, repair: RepairStatus | None, found: Blame | None
+) -> Iterator[Write]:
     """Yield the creation of the Job, or its deletion. Even its finished Pod would keep the claim."""
-    ref = snapshot.plan.names.repair_job
+    ref = facts.plan.names.repair_job
     checking = repair if repair is not None and is_checking(repair) else None
-    if checking is not None and _job_of(checking, snapshot):
+    if checking is not None and _job_of(checking, facts):
         return
-    if (job := snapshot.objects.get(ref)) is not None:
-        is_ours = controlled_by(job, snapshot.service) or is_orphan_of(job, snapshot.service)
+    if (job := facts.objects.get(ref)) is not None:
+        is_ours = controlled_by(job, facts.service) or is_orphan_of(job, facts.service)
         if is_ours and not deleting(job):
             yield Write(Verb.DELETE, ref, _STEP, job, optional=True)
-    elif checking is not None and _has_engine_on(checking.node, snapshot):
-        found = blame(snapshot, snapshot.backend_pods)
+    elif checking is not None and _has_engine_on(checking.node, facts):
         suspects = found.suspects if found else Suspect.WEIGHTS
         if RepairStep.WEIGHTS in checking.steps:
             suspects &= Suspect.KERNELS
-        if args := arguments(snapshot, suspects):
-            new = render_repair_job(snapshot.plan, args, checking)
-            yield Write(Verb.CREATE, ref, _STEP, owned(new, snapshot.service), optional=True)
+        if args := arguments(facts, suspects):
+            new = render_repair_job(plan, args, checking)
+            yield Write(Verb.CREATE, ref, _STEP, owned(new, facts.service), optional=True)
 
 
-def _has_engine_on(node: str | None, snapshot: Snapshot) -> bool:
+def _has_engine_on(node: str | None, facts: Facts) -> bool:
     """Confirm the record's node. Others can edit the record, and the Job overrides a template's affinity."""
-    return any(node_of([pod]) == node for pod in engines(snapshot.pods))
+    return any(node_of([pod]) == node for pod in facts.engines)
 
 
-def _weights_arguments(snapshot: Snapshot) -> list[str]:
-    plan = snapshot.plan
+def _weights_arguments(facts: Facts) -> list[str]:
+    plan = facts.plan
     if plan.prewarm is not None and plan.prewarm.engine_reads:
-        return ["--marker", plan.prewarm.marker] if job_state(snapshot.job) is JobState.COMPLETE else []
+        return ["--marker", plan.prewarm.marker] if job_state(facts.job) is JobState.COMPLETE else []
     # Only Hugging Face's layout tells what an engine has downloaded, and only a writer can repeat that.
     is_writable = plan.cache is not None and not plan.cache.read_only
-    if plan.source.scheme is Scheme.HF and is_writable and has_served(snapshot):
+    if plan.source.scheme is Scheme.HF and is_writable and has_served(facts):
         return ["--repository", plan.source.repository]
     return []
 
 
-def _job_of(repair: RepairStatus, snapshot: Snapshot) -> Object | None:
-    job = snapshot.objects.get(snapshot.plan.names.repair_job, {})
+def _job_of(repair: RepairStatus, facts: Facts) -> Object | None:
+    job = facts.objects.get(facts.plan.names.repair_job, {})
     return job if annotations_of(job).get(names.ANNOTATION_REPAIR) == repair.since else None

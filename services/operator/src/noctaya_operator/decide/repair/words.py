@@ -6,7 +6,7 @@ from typing import Final
 
 from noctaya_api.v1alpha1.llmservice_repair import RepairStatus, RepairStep
 
-from noctaya_operator.judge.blame import Blame, Suspect
+from noctaya_operator.judge.diagnosis import Blame, Suspect
 from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.service import ServicePlan
 

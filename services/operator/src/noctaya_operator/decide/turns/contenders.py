@@ -1,178 +1,40 @@
-"""The facts that the rules of turns need about one service, from its objects and its gateways' reports."""
+"""Makes the input of the rules of turns from what is known about one service."""
 
 from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Sequence
-from dataclasses import dataclass
-from datetime import datetime
-from typing import Any, Final
+from typing import Final
 
 from noctaya_api import names
-from noctaya_api.conditions import ConditionType, ObservationReason, WaitCause
-from noctaya_api.keep import KeepError, keep_of
 from noctaya_api.turn_limits import YIELD_TIMEOUT
-from noctaya_api.v1alpha1.llmservice_scaling import Scaling
-from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, LLMServiceStatus
-from noctaya_core.scaling.keep_warm import usual_stay, warm_stay
-from noctaya_core.scaling.schedules import ScheduleError, agenda_at, parse_schedules
-from noctaya_core.turns import Contender, Place, Replica, Turn
+from noctaya_core.scaling.keep_warm import usual_stay
+from noctaya_core.turns import Contender, Place, Replica
 from noctaya_core.turns.messages import turn_id
-from pydantic import ValidationError
 
-from noctaya_operator.decide.turns.room import ClusterRoom
-from noctaya_operator.decide.turns.room_requests import main_resource
-from noctaya_operator.judge.activation_record import device_seconds, records_of
-from noctaya_operator.judge.autoscaling_state import paused_by_user
-from noctaya_operator.judge.conditions import stored_status
-from noctaya_operator.judge.replica_download import download_time
+from noctaya_operator.facts.contenders import Observed, gone_by, last_active_time, warm_at
+from noctaya_operator.facts.replica_download import download_time
+from noctaya_operator.judge.activation_record import device_seconds
 from noctaya_operator.kube.objects import (
     Object,
     annotations_of,
+    changed_at,
     condition_holds,
-    condition_of,
-    deleting,
     key_of,
     labels_of,
-    time_of,
 )
 from noctaya_operator.kube.pods import ip_of
-from noctaya_operator.plan.autoscaling import last_active
-from noctaya_operator.plan.trial import is_on_trial
+from noctaya_operator.plan.autoscaling import paused_by_user
 from noctaya_operator.plan.turns import FIRST_TO_STOP, deletion_cost
+from noctaya_operator.room.accounts import ClusterRoom
+from noctaya_operator.room.requests import main_resource
 
-LOST_AFTER: Final = 30.0
-"""Seconds after its grace period at which a Pod that is still there counts as being on a lost node."""
 KEDA_SETTLE: Final = 1.0
 """Seconds for which KEDA must find a service idle. After a ScaledObject changes it may do so wrongly."""
 NOTICE_DELAY: Final = 2.0
 """Seconds in which a notice is taken to reach a gateway that can't confirm it."""
 NODE_WAIT: Final = 900.0
 """The least `maxWait` of a service for which a node is coming. Node autoscalers give a node this long."""
-_STALLED: Final = frozenset({ObservationReason.ENGINE_UNRESPONSIVE, ObservationReason.STREAM_SILENT})
-
-
-@dataclass(frozen=True, kw_only=True)
-class Policy:
-    """How a service takes turns at present."""
-
-    scaling: Scaling
-    awake: int
-    """The replicas that a pin or a schedule keeps."""
-    last_start: ActivationRecord | None = None
-    """With standby: its last cold start, which says how long the replica waited for its device."""
-    stalled: bool = False
-    """Whether its engine is unresponsive or a stream is silent."""
-    awaits_node: bool = False
-    """Whether an autoscaler is bringing a node for its Pod, so that no model in use has to stop."""
-    on_trial: bool = False
-    """Whether its replica exists only to try a revision."""
-
-
-NO_TURNS: Final = Policy(scaling=Scaling(turns=False), awake=0)
-
-
-@dataclass(frozen=True, kw_only=True)
-class Requests:
-    """What the gateways of a service report together."""
-
-    wanted: bool = False
-    """Whether a client waits for a replica."""
-    busy: bool = False
-    idle_since: float = -math.inf
-    """When the last request ended."""
-    drained: str | None = None
-    """The id of the turn that all of those that answer have drained for."""
-    incomplete: bool = False
-    """Whether one of them can't be asked, so that KEDA's view must stand in for it."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class Observed:
-    """Everything that is known of a service that has, wants or has just yielded room on a node."""
-
-    name: str
-    tenant: str
-    policy: Policy
-    scaled_object: Object
-    placed: Sequence[Object]
-    """Its unfinished Pods on nodes, terminating ones too."""
-    unplaced: Object | None
-    """The Pod that it has no room for."""
-    serving_since: float | None
-    """When the first of its present replicas was first ready. A failed probe does not make a new start."""
-    requests: Requests
-    inactive_since: float | None
-    """Since when KEDA has found no demand."""
-    turn: Turn | None
-
-    @property
-    def live(self) -> list[Object]:
-        """Its placed Pods that are not terminating."""
-        return [pod for pod in self.placed if not deleting(pod)]
-
-    @property
-    def asked(self) -> bool:
-        """Whether a request, a pin or a schedule needs another replica."""
-        wanted = self.requests.wanted or (self.requests.incomplete and self.inactive_since is None)
-        return len(self.live) < max(wanted, self.policy.awake)
-
-    @property
-    def waits(self) -> bool:
-        """Whether others are to yield to it. Demand that no client is behind does not count."""
-        scaling = self.policy.scaling
-        return scaling.turns and self.unplaced is not None and (self.asked or len(self.live) < scaling.min)
-
-
-def awaits_node(service: Object) -> bool:
-    """Read from an LLMService's status whether a node is coming for its engine."""
-    wait = (service.get("status") or {}).get("podWait") or {}
-    return wait.get("cause") == WaitCause.NODE_COMING and not wait.get("download")
-
-
-def policy_of(service: Object, now: datetime) -> Policy | None:
-    """The policy of an LLMService; None if its `scaling` is invalid."""
-    try:
-        scaling = Scaling.model_validate((service.get("spec") or {}).get("scaling") or {})
-    except ValidationError:
-        return None
-    try:
-        keep = keep_of(annotations_of(service))
-    except KeepError:
-        keep = None
-    if keep is not None and keep.holds(now) and keep.asleep:
-        return Policy(scaling=scaling, awake=0)
-    try:
-        scheduled = agenda_at(parse_schedules(scaling.schedules), now).minimum
-    except ScheduleError:
-        scheduled = 0
-    pinned = keep.replicas if keep is not None and keep.holds(now) else 0
-    records = records_of(stored_status(LLMServiceStatus, service)) if scaling.standby is not None else []
-    last_start = next((record for record in records if not record.resident), None)
-    stalled = condition_of(service, ConditionType.DEGRADED).get("reason") in _STALLED
-    return Policy(
-        scaling=scaling,
-        awake=max(pinned, scheduled),
-        last_start=last_start,
-        stalled=stalled,
-        awaits_node=awaits_node(service),
-        on_trial=is_on_trial(service),
-    )
-
-
-def warm_at(policy: Policy, scaled_object: Object, live: Sequence[Object]) -> float:
-    """From when only `keepWarm` or a trial keeps the replicas, by KEDA's view; else infinite."""
-    scaling = policy.scaling
-    kept = scaling.min or policy.awake or paused_by_user(scaled_object)
-    if kept or condition_holds(scaled_object, "Active"):
-        return math.inf
-    if policy.on_trial:
-        return 0.0 if live else math.inf
-    if not warm_stay(scaling):
-        return math.inf
-    placed = min((changed_at(pod, "PodScheduled") for pod in live), default=0.0)
-    return max(placed, _last_active(scaled_object)) + usual_stay(scaling)
 
 
 def confirmed_warm_at(observed: Observed, now: float) -> float:
@@ -233,11 +95,6 @@ def contender_of(
     )
 
 
-def gone_by(pod: Object) -> float | None:
-    """When a terminating Pod must be gone; None for any other. `deletionTimestamp` includes its grace."""
-    return _timestamp(pod["metadata"]["deletionTimestamp"], math.inf) + LOST_AFTER if deleting(pod) else None
-
-
 def _expected_gone(pod: Object) -> float | None:
     """Until when others wait for the room of a terminating Pod, however long its owner lets it drain."""
     latest, grace = gone_by(pod), pod["metadata"].get("deletionGracePeriodSeconds") or 0
@@ -270,12 +127,8 @@ def _idle_since(observed: Observed, held_since: float, now: float) -> float | No
     requests = observed.requests
     if requests.busy or (requests.incomplete and not _keda_finds_idle(observed, now)):
         return None
-    active_at = _last_active(observed.scaled_object) if requests.incomplete else 0.0
+    active_at = last_active_time(observed.scaled_object) if requests.incomplete else 0.0
     return max(held_since, requests.idle_since, active_at)
-
-
-def _last_active(scaled_object: Object) -> float:
-    return moment.timestamp() if (moment := last_active(scaled_object)) else 0.0
 
 
 def has_drained(observed: Observed, now: float) -> bool:
@@ -296,13 +149,3 @@ def has_drained(observed: Observed, now: float) -> bool:
 
 def _keda_finds_idle(observed: Observed, now: float) -> bool:
     return observed.inactive_since is not None and now >= observed.inactive_since + KEDA_SETTLE
-
-
-def changed_at(pod: Object, condition: str) -> float:
-    """When a condition last changed; the Pod's creation if it does not say."""
-    created = _timestamp(pod["metadata"].get("creationTimestamp"), 0.0)
-    return _timestamp(condition_of(pod, condition).get("lastTransitionTime"), created)
-
-
-def _timestamp(text: Any, otherwise: float) -> float:
-    return moment.timestamp() if (moment := time_of(text)) else otherwise

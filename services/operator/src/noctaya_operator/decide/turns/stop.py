@@ -19,13 +19,13 @@ from noctaya_core.scaling.stop import MAX_LENGTH, VALID_FOR, StopRequest, parse_
 from noctaya_core.turns import Turn
 from noctaya_core.turns.rules import REST
 
-from noctaya_operator.decide.turns.contenders import KEDA_SETTLE, NOTICE_DELAY, Observed, gone_by, has_drained
-from noctaya_operator.judge.autoscaling_state import paused_above_zero
-from noctaya_operator.judge.state import backend_state
+from noctaya_operator.decide.turns.contenders import KEDA_SETTLE, NOTICE_DELAY, has_drained
+from noctaya_operator.facts.contenders import Observed, gone_by
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, metadata_of
 from noctaya_operator.kube.pods import active
+from noctaya_operator.plan.autoscaling import paused_above_zero
 from noctaya_operator.plan.turns import TurnOrders, turn_of
-from noctaya_operator.snapshot import FrontendSnapshot, engines
+from noctaya_operator.watched import Watched
 
 RECHECK: Final = 1.0
 """Seconds between passes while a stop goes on."""
@@ -52,17 +52,17 @@ class Stop:
         return Turn(giver=service, taker="", resource="", node="", amount=0, since=since, drain=True)
 
 
-def stop_status(snapshot: FrontendSnapshot) -> StopStatus | None:
+def stop_status(watched: Watched) -> StopStatus | None:
     """The stored status of the last stop, or that of a new request."""
-    text, before = annotations_of(snapshot.service).get(names.ANNOTATION_STOP), snapshot.status.last_stop
+    text, before = annotations_of(watched.service).get(names.ANNOTATION_STOP), watched.status.last_stop
     if text is None:
         if before is not None and before.state is StopState.DRAINING:
-            return _next(before, StopState.FAILED, "it was withdrawn", snapshot)
+            return _next(before, StopState.FAILED, "it was withdrawn", watched)
         return before
     if before is not None and before.request == text[: MAX_LENGTH + 1]:
         return before
-    state, message = _first_state(parse_stop(text), snapshot)
-    since = time_text(snapshot.now)
+    state, message = _first_state(parse_stop(text), watched)
+    since = time_text(watched.now)
     return StopStatus(request=text[: MAX_LENGTH + 1], state=state, since=since, message=message)
 
 
@@ -74,84 +74,82 @@ def going_on(status: StopStatus | None) -> Stop | None:
     return None if request is None else Stop(request, status)
 
 
-def with_stop(snapshot: FrontendSnapshot, stop: Stop, observed: Observed) -> tuple[TurnOrders, float | None]:
-    """The orders of the referee with the next step of a stop, and the seconds until the next pass."""
-    orders, now = snapshot.turns, snapshot.now.timestamp()
+def with_stop(orders: TurnOrders, watched: Watched, stop: Stop, observed: Observed) -> TurnOrders:
+    """The orders of the referee with the next step of a stop."""
+    now = watched.now.timestamp()
     if orders.draining is not None and orders.draining.stopped_at is not None:
-        return replace(orders, stop=stop.status), RECHECK  # a handover keeps its pause
+        return replace(orders, stop=stop.status, requeue_after=RECHECK)  # a handover keeps its pause
     timeout = observed.policy.scaling.yield_timeout
     drain_seconds = YIELD_TIMEOUT if timeout is None else timeout.seconds
     deadline = stop.since + (drain_seconds if stop.request.drain else 0)
     if stop.status.state is StopState.DRAINING:
-        status = _after_draining(stop, observed, snapshot, deadline=deadline)
+        status = _after_draining(stop, observed, watched, deadline=deadline)
     else:
-        status = _after_stopping(stop, snapshot)
+        status = _after_stopping(stop, watched)
     if going_on(status) is None:
-        return after_stop(snapshot, status)
+        return after_stop(orders, watched, status)
     stopping = status.state is StopState.STOPPING
     turn = replace(
         stop.turn(observed.name),
         expired=not stop.request.drain or (not stopping and now >= deadline),
         stopped_at=Stop(stop.request, status).since if stopping else None,
     )
-    watched = observed.requests.incomplete and not stopping
-    return replace(orders, turn=turn, stop=status, watched=watched), RECHECK
+    needs_keda = observed.requests.incomplete and not stopping
+    return replace(orders, turn=turn, stop=status, watched=needs_keda, requeue_after=RECHECK)
 
 
-def after_stop(snapshot: FrontendSnapshot, status: StopStatus | None) -> tuple[TurnOrders, float | None]:
+def after_stop(orders: TurnOrders, watched: Watched, status: StopStatus | None) -> TurnOrders:
     """The same without a stop going on. Just after one, the last request must not start the service again."""
-    orders, live = replace(snapshot.turns, stop=status), snapshot.scaled_object
+    orders, live = replace(orders, stop=status), watched.scaled_object
     if status is None or orders.turn is not None or live is None or (turn := turn_of(live)) is None:
-        return orders, None
-    left = REST - (snapshot.now - datetime.fromisoformat(status.since)).total_seconds()
-    if turn.taker or left <= 0 or any(map(active, _replicas(snapshot))):
-        return orders, None
-    return replace(orders, turn=replace(turn, drain=False)), left
+        return orders
+    left = REST - watched.age(status.since)
+    if turn.taker or left <= 0 or any(map(active, _replicas(watched))):
+        return orders
+    return replace(orders, turn=replace(turn, drain=False), requeue_after=left)
 
 
-def _first_state(request: StopRequest | None, snapshot: FrontendSnapshot) -> tuple[StopState, str]:
+def _first_state(request: StopRequest | None, watched: Watched) -> tuple[StopState, str]:
     if request is None:
         return StopState.FAILED, MALFORMED
-    created = (datetime.fromisoformat(metadata_of(pod)["creationTimestamp"]) for pod in _replicas(snapshot))
+    created = (datetime.fromisoformat(metadata_of(pod)["creationTimestamp"]) for pod in _replicas(watched))
     if not any(time - request.time <= CLOCK_TOLERANCE for time in created):
         return StopState.STOPPED, "no replica was running"
-    if abs(snapshot.now - request.time) > VALID_FOR:
+    if abs(watched.now - request.time) > VALID_FOR:
         minutes = VALID_FOR // timedelta(minutes=1)
         return StopState.FAILED, f"the operator did not see it within {minutes} minutes of its time"
-    if snapshot.scaled_object is not None and paused_above_zero(snapshot.scaled_object):
+    if watched.scaled_object is not None and paused_above_zero(watched.scaled_object):
         return StopState.FAILED, f"its ScaledObject is paused by {names.ANNOTATION_KEDA_PAUSED_REPLICAS}"
     answers = "end first" if request.drain else "are ended"
     return StopState.DRAINING, f"new requests wait, and running answers {answers}"
 
 
-def _after_draining(
-    stop: Stop, observed: Observed, snapshot: FrontendSnapshot, *, deadline: float
-) -> StopStatus:
-    now = snapshot.now.timestamp()
+def _after_draining(stop: Stop, observed: Observed, watched: Watched, *, deadline: float) -> StopStatus:
+    now = watched.now.timestamp()
     # `has_drained` counts from the request, which the operator may have seen late.
     notified = not observed.requests.incomplete or now >= stop.since + NOTICE_DELAY + KEDA_SETTLE
     drained = (notified and has_drained(observed, now)) or now >= deadline + DRAIN_MARGIN
-    if drained or not any(map(active, _replicas(snapshot))):
-        return _next(stop.status, StopState.STOPPING, "the replicas are being stopped", snapshot)
+    if drained or not any(map(active, _replicas(watched))):
+        return _next(stop.status, StopState.STOPPING, "the replicas are being stopped", watched)
     return stop.status
 
 
-def _after_stopping(stop: Stop, snapshot: FrontendSnapshot) -> StopStatus:
-    replicas = _replicas(snapshot)
-    if not any(map(active, replicas)) and not backend_state(snapshot).desired:
-        return stop.status if replicas else _next(stop.status, StopState.STOPPED, "stopped", snapshot)
-    if snapshot.now.timestamp() < stop.since + VICTIM_TIMEOUT:
+def _after_stopping(stop: Stop, watched: Watched) -> StopStatus:
+    replicas = _replicas(watched)
+    if not any(map(active, replicas)) and not watched.backend.desired:
+        return stop.status if replicas else _next(stop.status, StopState.STOPPED, "stopped", watched)
+    if watched.now.timestamp() < stop.since + VICTIM_TIMEOUT:
         return stop.status
-    scaled_object = key_of(snapshot.service).name
+    scaled_object = key_of(watched.service).name
     message = f"KEDA did not scale it to zero, so it serves again; see ScaledObject {scaled_object}"
-    return _next(stop.status, StopState.FAILED, message, snapshot)
+    return _next(stop.status, StopState.FAILED, message, watched)
 
 
-def _next(status: StopStatus, state: StopState, message: str, snapshot: FrontendSnapshot) -> StopStatus:
-    return StopStatus(request=status.request, state=state, since=time_text(snapshot.now), message=message)
+def _next(status: StopStatus, state: StopState, message: str, watched: Watched) -> StopStatus:
+    return StopStatus(request=status.request, state=state, since=time_text(watched.now), message=message)
 
 
-def _replicas(snapshot: FrontendSnapshot) -> Sequence[Object]:
+def _replicas(watched: Watched) -> Sequence[Object]:
     """The engine's Pods, terminating ones too, except those on a lost node."""
-    now = snapshot.now.timestamp()
-    return [pod for pod in engines(snapshot.pods) if (lost := gone_by(pod)) is None or now < lost]
+    now = watched.now.timestamp()
+    return [pod for pod in watched.engines if (lost := gone_by(pod)) is None or now < lost]

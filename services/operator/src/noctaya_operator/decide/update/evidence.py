@@ -8,34 +8,34 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason
-from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord
-from noctaya_api.v1alpha1.llmservice_update import UpdateState
+from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome
+from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
 from noctaya_core.cluster.quotas import is_quota_full
 from noctaya_core.cluster.waits import WAITS
-from noctaya_core.update.failure import PROBE_FAILED, Failure, is_same_failure
-from noctaya_core.update.states import Seen
+from noctaya_core.update.failure import Failure, is_same_failure
+from noctaya_core.update.states import RECHECK, Seen, advance, next_look
 
+from noctaya_operator.decide.outcome import Outcome
 from noctaya_operator.decide.update.record import amended, remember, with_agent_images, with_findings
-from noctaya_operator.judge.pod_wait import created_at, is_node_coming
-from noctaya_operator.judge.start import deciding_probe
-from noctaya_operator.judge.state import ServiceState
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.facts.pod_wait import is_node_coming
+from noctaya_operator.judge.probe import Proof
 from noctaya_operator.judge.verdict import Failed, Impossible, Serving, Waiting
-from noctaya_operator.kube.objects import condition_of, key_of, labels_of, time_of
-from noctaya_operator.kube.pods import active, is_ready, node_of
+from noctaya_operator.kube.errors import BadRequest, Forbidden, Invalid
+from noctaya_operator.kube.objects import condition_of, created_at, key_of, labels_of, time_of
+from noctaya_operator.kube.pods import node_of
 from noctaya_operator.plan.download import JobState
-from noctaya_operator.plan.probe import ProbeOrder, Proof, Purpose
+from noctaya_operator.plan.error import BeingRecreated, PlanError, StepFailed
 from noctaya_operator.plan.revision import Update, stamp_of
-from noctaya_operator.snapshot import Snapshot, engines
+from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.watched import soonest
 
-_MAYBE_BY_PROBE: Final = frozenset(
-    {PROBE_FAILED, ObservationReason.CRASH_LOOP_BACK_OFF, ObservationReason.OOM_KILLED}
-)
-"""A crash that the probe has caused may show before the gateway reports it."""
 _ENGINE_STEPS: Final = frozenset(
     {
         StepReason.POD_TEMPLATE,
@@ -48,62 +48,77 @@ _ENGINE_STEPS: Final = frozenset(
         StepReason.APPLY_BACKEND_SERVICE,
     }
 )
+_DOWNLOAD_STEPS: Final = {StepReason.APPLY_CACHE_PVC, StepReason.APPLY_PREWARM_JOB}
 
 
-def probe_order(snapshot: Snapshot, stamp: str) -> ProbeOrder | None:
-    """Decide what the gateways are to find out about the planned revision, whose Pods have the `stamp`."""
-    update = snapshot.update
-    if update is None or (good := update.good) is None:
-        return None
-    status = update.status
-    if stamp == good.stamp:
-        is_suspect = status.reason in _MAYBE_BY_PROBE and status.retry_at is not None
-        if is_suspect and good.compared != status.since:
-            return ProbeOrder(Purpose.COMPARE, stamp)
-        return ProbeOrder(Purpose.WATCH, stamp) if good.awaits_answer else None
-    if update.is_excused:
-        return ProbeOrder(Purpose.WATCH, stamp)
-    old = (pod for pod in engines(snapshot.pods) if active(pod) and stamp_of(pod) == good.stamp)
-    has_alternative = update.good_plan is not None or any(map(is_ready, old))
-    return ProbeOrder(Purpose.PROVE if has_alternative else Purpose.PROVE_OR_SERVE, stamp)
+@dataclass(frozen=True)
+class UpdateStep:
+    """The state of an update after a pass. The defaults describe a service without an update policy."""
+
+    status: UpdateStatus | None = None
+    rolls_back: bool = False
+    """Whether the pass only records a rollback, on which the next pass acts."""
+    requeue_after: float | None = None
 
 
-def seen_in_pass(
-    snapshot: Snapshot, update: Update, state: ServiceState, *, stamp: str, start: ActivationRecord | None
-) -> Seen:
-    """Say what a pass has learned about the update. Only Pods with the `stamp` count."""
+def next_update(update: Update, seen: Seen, now: datetime) -> UpdateStep:
+    """Advance an update by what a pass has seen."""
+    after = advance(update.status, seen, can_go_back=update.good_plan is not None, now=now)
+    if after.state is not update.status.state:
+        return UpdateStep(after, rolls_back=after.state is UpdateState.ROLLED_BACK, requeue_after=0)
+    has_learned = after.last_good != update.status.last_good
+    return UpdateStep(after, requeue_after=soonest(next_look(after, now), RECHECK if has_learned else None))
+
+
+def seen_in_pass(facts: Facts, update: Update, outcome: Outcome, plan: ServicePlan) -> Seen:
+    """Say what a pass has learned about the update. Only the intended revision's Pods count."""
     if update.runs_former:
-        return _seen_of_former(snapshot, update, state)
-    if _has_served(snapshot, update, state, stamp) or _served_and_left(snapshot, start, stamp):
-        return Seen(served=True, record=remember(snapshot, update, stamp))
-    former = amended(update, with_agent_images(snapshot, update.good)) if update.good else None
-    return replace(_seen_of_try(snapshot, update, state, stamp), former=former)
+        return _seen_of_former(facts, update, outcome)
+    if _has_served(facts, update, outcome) or _served_and_left(facts, outcome):
+        return Seen(served=True, record=remember(facts, update, outcome.judgment, plan))
+    former = amended(update, with_agent_images(facts, update.good)) if update.good else None
+    return replace(_seen_of_try(facts, update, outcome), former=former)
 
 
-def _seen_of_try(snapshot: Snapshot, update: Update, state: ServiceState, stamp: str) -> Seen:
-    if state.job is JobState.FAILED and state.held:
-        why = (state.prewarm and state.prewarm.message) or "its Job failed"
+def seen_in_refusal(update: Update, error: PlanError | StepFailed) -> Seen:
+    """Say what a step that can't be done means for the update. An error that may pass means nothing."""
+    is_final = not isinstance(error, BeingRecreated)
+    if isinstance(error, StepFailed):
+        is_final = isinstance(error.error, BadRequest | Forbidden | Invalid)
+    if not is_final or error.reason not in _ENGINE_STEPS:
+        return Seen()
+    if update.status.state is UpdateState.DOWNLOADING and error.reason not in _DOWNLOAD_STEPS:
+        # The last good revision is refused, so it can't answer meanwhile, and the edit may be its repair.
+        return Seen(downloaded=True)
+    # A missing claim may be created, and a quota may be freed.
+    may_pass = error.reason is StepReason.CACHE or is_quota_full(str(error))
+    return Seen(failure=Failure(error.reason, str(error), may_pass=may_pass))
+
+
+def _seen_of_try(facts: Facts, update: Update, outcome: Outcome) -> Seen:
+    if outcome.job is JobState.FAILED and outcome.held:
+        why = (outcome.prewarm and outcome.prewarm.message) or "its Job failed"
         message = f"the weights could not be downloaded: {why}"
         return Seen(failure=Failure(StepReason.PREWARM_FAILED, message, may_pass=True))
 
-    starting = state.backend.desired > 0 and not state.held
-    if isinstance(state.verdict, Waiting):
+    starting = outcome.backend.desired > 0 and not outcome.held
+    if isinstance(outcome.verdict, Waiting):
         if not starting:
             return Seen()
-        if update.is_retry and state.backend.serving and not is_node_coming(snapshot.pod_wait):
-            return Seen(starting=True, failure=state.verdict.cause, lacks_room_beside=True)
-    is_placed = bool(node_of(snapshot.stamped_pods(stamp)))
+        if update.is_retry and outcome.backend.serving and not is_node_coming(facts.pod_wait):
+            return Seen(starting=True, failure=outcome.verdict.cause, lacks_room_beside=True)
+    is_placed = bool(node_of(facts.stamped_pods(outcome.judgment.stamp)))
     return Seen(
         starting=starting,
-        failure=_own_failure(snapshot, state),
-        held_accelerator=is_placed or isinstance(state.verdict, Failed),
+        failure=_own_failure(facts, outcome),
+        held_accelerator=is_placed or isinstance(outcome.verdict, Failed),
     )
 
 
-def _own_failure(snapshot: Snapshot, state: ServiceState) -> Failure | None:
+def _own_failure(facts: Facts, outcome: Outcome) -> Failure | None:
     """Find what counts against the update: all but progress, and the waits that are not its doing."""
-    fit = snapshot.update_fit
-    match state.verdict:
+    fit = facts.update_fit
+    match outcome.verdict:
         case Waiting(is_coming=True):
             return None
         case Waiting(is_occupied=True) if not fit.former_would_fit:
@@ -115,60 +130,55 @@ def _own_failure(snapshot: Snapshot, state: ServiceState) -> Failure | None:
     return None
 
 
-def _seen_of_former(snapshot: Snapshot, update: Update, state: ServiceState) -> Seen:
+def _seen_of_former(facts: Facts, update: Update, outcome: Outcome) -> Seen:
     """Compare the last good revision's start with that of the update."""
     good = update.good
     if good is None:
         return Seen()
-    record = with_findings(snapshot, update, good)
+    record = with_findings(facts, update, outcome.judgment, good)
     was_too_slow = update.status.reason == ObservationReason.START_FAILED
     is_slow_too = was_too_slow and record.loads_slowly != good.loads_slowly
     fails_probe_too = record.excuses != good.excuses
-    fails_too = isinstance(state.verdict, Failed) and is_same_failure(state.verdict.cause, update.status)
+    fails_too = isinstance(outcome.verdict, Failed) and is_same_failure(outcome.verdict.cause, update.status)
     return Seen(former=amended(update, record), is_shared=is_slow_too or fails_probe_too or fails_too)
 
 
-def refusal_failure(reason: str, message: str) -> Failure | None:
-    """Judge a step that was refused; None if the revision is not at fault."""
-    if reason not in _ENGINE_STEPS:
-        return None
-    # A missing claim may be created, and a quota may be freed.
-    return Failure(reason, message, may_pass=reason == StepReason.CACHE or is_quota_full(message))
-
-
-def _has_served(snapshot: Snapshot, update: Update, state: ServiceState, stamp: str) -> bool:
+def _has_served(facts: Facts, update: Update, outcome: Outcome) -> bool:
+    stamp = outcome.judgment.stamp
     if update.status.state is UpdateState.VERIFIED:
         return True
     if update.good is not None and stamp == update.good.stamp:
-        return not state.held  # the edit has left the Pod as it was
-    is_serving = isinstance(state.verdict, Serving)
+        return not outcome.held  # the edit has left the Pod as it was
+    is_serving = isinstance(outcome.verdict, Serving)
     if stamp:
         return is_serving
     # The template is older than the policy, and the Pods of earlier templates have no stamp either.
-    return not state.backend.rolling and (is_serving or _served_before(snapshot, state))
+    return not outcome.backend.rolling and (is_serving or _served_before(facts, outcome))
 
 
-def _served_and_left(snapshot: Snapshot, start: ActivationRecord | None, stamp: str) -> bool:
+def _served_and_left(facts: Facts, outcome: Outcome) -> bool:
     """Tell whether a replica has answered a gateway, and was stopped before the kubelet found it ready."""
-    if deciding_probe(snapshot).proof in {Proof.PENDING, Proof.FAILED}:
+    stamp = outcome.judgment.stamp
+    start = next(iter(outcome.activations), None)
+    if outcome.judgment.probe.deciding.proof in {Proof.PENDING, Proof.FAILED}:
         return False
     if not stamp or start is None or start.outcome is not ActivationOutcome.SUCCEEDED or not start.ended:
         return False
-    own = [pod for pod in snapshot.pods if key_of(pod).name == start.pod and stamp_of(pod) == stamp]
+    own = [pod for pod in facts.pods if key_of(pod).name == start.pod and stamp_of(pod) == stamp]
     ready = time_of(start.ready)
-    if ready is None or any(created_at(pod, snapshot.now) > ready for pod in own):
+    if ready is None or any(created_at(pod, facts.now) > ready for pod in own):
         return False  # an earlier Pod has answered
-    if snapshot.replica_removed is not None and snapshot.replica_removed > ready:
+    if facts.replica_removed is not None and facts.replica_removed > ready:
         return False  # the Pod that has gone since may have answered
     # The gateway may have reached a Pod of another revision, even one that has finished by now.
-    stamps = {stamp_of(pod) for pod in snapshot.pods if names.LABEL_RUNTIME in labels_of(pod)}
+    stamps = {stamp_of(pod) for pod in facts.pods if names.LABEL_RUNTIME in labels_of(pod)}
     return bool(own and start.started) and stamps == {stamp}
 
 
-def _served_before(snapshot: Snapshot, state: ServiceState) -> bool:
+def _served_before(facts: Facts, outcome: Outcome) -> bool:
     """Tell whether the last start succeeded with a Pod of the Deployment's newest ReplicaSet."""
-    last = snapshot.status.last_activation
-    if last is None or last.outcome is not ActivationOutcome.SUCCEEDED or not last.pod or state.held:
+    last = facts.status.last_activation
+    if last is None or last.outcome is not ActivationOutcome.SUCCEEDED or not last.pod or outcome.held:
         return False
     replica_set = last.pod.rpartition("-")[0]
-    return f'"{replica_set}"' in str(condition_of(state.backend.deployment, "Progressing").get("message"))
+    return f'"{replica_set}"' in str(condition_of(outcome.backend.deployment, "Progressing").get("message"))

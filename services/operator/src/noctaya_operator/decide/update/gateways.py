@@ -12,69 +12,51 @@ from noctaya_api import names
 from noctaya_api.aliases import is_model_name
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
+from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.kube.pods import active, is_ready, template_of
 from noctaya_operator.plan.frontend import EngineInterface
 from noctaya_operator.plan.refused import initial_engine
-from noctaya_operator.plan.revision import Update, stamp_of
+from noctaya_operator.plan.revision import Update, changing_names, stamp_of
 from noctaya_operator.render.gateway import BEFORE_0_10
-from noctaya_operator.snapshot import Snapshot, engines
 
 
-def with_gateway_view(snapshot: Snapshot) -> Snapshot:
-    """Return the snapshot whose gateways follow the revision that answers."""
-    update = snapshot.update
-    if update is None:
-        return snapshot
-    plan = replace(snapshot.plan, engine=_with_both_names(_answering(snapshot, update), snapshot))
-    if not BEFORE_0_10.search(plan.defaults.images.gateway):
-        plan = replace(plan, initial_engine=_initial(snapshot, update))
-    return replace(snapshot, plan=plan)
+def engine_for_gateways(facts: FrontendFacts, *, supervised: bool) -> EngineInterface:
+    """Describe the engine of the revision that answers."""
+    engine = _with_both_names(_answering(facts, facts.update), facts) if facts.update else facts.plan.engine
+    return replace(engine, supervised=supervised)
 
 
-def _answering(snapshot: Snapshot, update: Update) -> EngineInterface:
+def engine_in_variables(facts: FrontendFacts, engine: EngineInterface) -> EngineInterface | None:
+    """Choose what an own gateway starts with, if it learns of `engine` from an annotation; else None."""
+    if facts.update is None or BEFORE_0_10.search(facts.plan.defaults.images.gateway):
+        return facts.plan.initial_engine
+    if facts.update.status.state in {UpdateState.UNPROVEN, UpdateState.VERIFIED}:
+        return engine
+    present = initial_engine(facts.names.service, template_of(facts.objects.get(facts.names.gateway)))
+    # What a key opens is not the annotation's to say.
+    opened = names.ENV_ALLOWED_ADMIN_PATHS
+    return present if present and present.variables.get(opened) == engine.variables.get(opened) else engine
+
+
+def _answering(facts: FrontendFacts, update: Update) -> EngineInterface:
     """Choose the planned engine, unless a replica of the last good revision answers until that is proven."""
-    planned = snapshot.plan.engine
+    planned = facts.plan.engine
     if update.good is None or update.good_plan is None or update.runs_former:
         return planned
-    ready = {stamp_of(pod) for pod in engines(snapshot.pods) if active(pod) and is_ready(pod)}
+    ready = {stamp_of(pod) for pod in facts.engines if active(pod) and is_ready(pod)}
     if update.good.stamp not in ready:
         return planned
     former = update.good_plan.engine
     # An older gateway that found the new replica by itself would ask it for the former name.
     by_probe = planned.ready_by_probe and former.models[:1] == planned.models[:1]
-    return replace(former, supervised=planned.supervised, ready_by_probe=by_probe)
+    return replace(former, ready_by_probe=by_probe)
 
 
-def changing_names(update: Update | None) -> set[str]:
-    """List the main names of both revisions, if they differ.
-
-    Further names may be those of adapters, for which other weights must not stand in.
-    """
-    if update is None or update.good_plan is None or update.wanted_plan is None:
-        return set()
-    return set(update.good_plan.engine.models[:1]) ^ set(update.wanted_plan.engine.models[:1])
-
-
-def _with_both_names(engine: EngineInterface, snapshot: Snapshot) -> EngineInterface:
+def _with_both_names(engine: EngineInterface, facts: FrontendFacts) -> EngineInterface:
     """Let clients use the main name of either revision, since they can't know which one will answer.
 
     The other revision's name is only borrowed, so it yields to a service or an alias of the LLMGateway.
     """
-    others = sorted(
-        changing_names(snapshot.update).difference(engine.models, snapshot.membership.taken_names)
-    )
+    others = sorted(changing_names(facts.update).difference(engine.models, facts.taken_names))
     # In an alias, a star would match the names of other models.
     return replace(engine, aliases=tuple(name for name in others if is_model_name(name) and "*" not in name))
-
-
-def _initial(snapshot: Snapshot, update: Update) -> EngineInterface:
-    """Choose the engine in the variables of an own gateway."""
-    plan = snapshot.plan
-    if update.status.state in {UpdateState.UNPROVEN, UpdateState.VERIFIED}:
-        return plan.engine
-    present = initial_engine(plan.names.service, template_of(snapshot.objects.get(plan.names.gateway)))
-    if present is None:
-        return plan.engine
-    # What a key opens is not the annotation's to say.
-    opened = names.ENV_ALLOWED_ADMIN_PATHS
-    return present if present.variables.get(opened) == plan.engine.variables.get(opened) else plan.engine

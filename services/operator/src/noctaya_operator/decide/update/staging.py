@@ -23,43 +23,39 @@ from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_core.update.failure import Failure
-from noctaya_core.update.states import PENDING, RECHECK, RETRY_PAUSE, Seen
+from noctaya_core.update.states import RECHECK, RETRY_PAUSE, Seen
 
-from noctaya_operator.decide.consent import job_hash
-from noctaya_operator.decide.create_once import size_of
-from noctaya_operator.decide.update.jobs import brings
+from noctaya_operator.decide.download_site import download_site
 from noctaya_operator.decide.update.record import downloaded_commit
 from noctaya_operator.decide.weights import State, reads_planned_weights
 from noctaya_operator.decide.writes import Verb, Write, create_or_adopt, owned
-from noctaya_operator.judge.pod_wait import created_at
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.intent.consent import job_hash
+from noctaya_operator.intent.jobs import brings
 from noctaya_operator.judge.prewarm import prewarm_status, with_progress
-from noctaya_operator.judge.start import live_stamp
-from noctaya_operator.judge.state import backend_state
 from noctaya_operator.kube.objects import (
-    Key,
     Object,
     annotations_of,
     condition_of,
     controlled_by,
+    created_at,
     deleting,
     time_of,
 )
 from noctaya_operator.kube.pods import INIT, MAIN, active, container_statuses, is_ready, node_of, state_of
-from noctaya_operator.kube.resources import PVCS
-from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.ownership import check_ownership, is_orphan_of
-from noctaya_operator.plan.cache import check_shared_claim
+from noctaya_operator.plan.cache import check_shared_claim, size_of
 from noctaya_operator.plan.download import JobState, completion_time, job_state
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.prewarm import DownloadSite, Way, mentions
-from noctaya_operator.plan.revision import Update, stamp_of
+from noctaya_operator.plan.revision import Update, foreign_claims, stamp_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import render_all
 from noctaya_operator.render.backend import BEFORE_START, placement
 from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.order import customized
 from noctaya_operator.render.prewarm import render_update_job
-from noctaya_operator.snapshot import Snapshot, engines, pods_of
+from noctaya_operator.watched import pods_of
 
 _STEP: Final = StepReason.APPLY_PREWARM_JOB
 _ATTEMPT: Final = f"{names.GROUP}/update-attempt"
@@ -85,85 +81,65 @@ class Staging:
     requeue_after: float | None = None
 
 
-def downloading_plan(snapshot: Snapshot) -> ServicePlan | None:
-    """Return the plan whose weights are coming beside those that serve."""
-    update = snapshot.update
-    return update.wanted_plan if update and update.status.state is UpdateState.DOWNLOADING else None
-
-
-def foreign_claims(snapshot: Snapshot) -> list[ObjectRef]:
-    """List the user's claims that an untried revision needs."""
-    update = snapshot.update
-    if update is None or update.wanted_plan is None or update.status.state not in PENDING:
-        return []
-    plan = update.wanted_plan
-    claims = [plan.shared_claim] if plan.shared_claim else []
-    if plan.source.claim:
-        claims.append(ObjectRef(PVCS, Key(plan.names.namespace, plan.source.claim)))
-    return claims
-
-
-def decide_staging(snapshot: Snapshot, weights: State) -> Staging:
+def decide_staging(facts: Facts, running: ServicePlan, weights: State) -> Staging:
     """Decide about the spare Job. `weights` is the state of the running revision's."""
-    update = snapshot.update
-    for ref in foreign_claims(snapshot):
-        if ref not in snapshot.objects:
+    update = facts.update
+    for ref in foreign_claims(update):
+        if ref not in facts.objects:
             return _failed(Failure(StepReason.CACHE, f"there is no {ref}", may_pass=True))
-    job = snapshot.objects.get(snapshot.plan.names.spare_job)
-    if job is not None and (deleting(job) or _is_void(job, snapshot)):
-        return _removal(snapshot, job)
-    if update is not None and (wanted := downloading_plan(snapshot)):
+    job = facts.objects.get(facts.plan.names.spare_job)
+    if job is not None and (deleting(job) or _is_void(job, facts)):
+        return _removal(facts, job)
+    if update is not None and (wanted := facts.downloading_plan):
         try:
-            return _download(snapshot, update, wanted, job)
+            return _download(facts, running, update, wanted, job)
         except PlanError as error:
             return _failed(Failure(error.reason, error.message, may_pass=error.reason is StepReason.CACHE))
-    is_ours = job is None or controlled_by(job, snapshot.service)
-    return _after_download(snapshot, job, weights) if is_ours else Staging()
+    is_ours = job is None or controlled_by(job, facts.service)
+    return _after_download(facts, running, job, weights) if is_ours else Staging()
 
 
-def _after_download(snapshot: Snapshot, job: Object | None, weights: State) -> Staging:
-    update = snapshot.update
+def _after_download(facts: Facts, running: ServicePlan, job: Object | None, weights: State) -> Staging:
+    update = facts.update
     if job_state(job) is not JobState.COMPLETE and mentions(job, names.ENV_PREWARM_IN_USE):
-        return _removal(snapshot, job)  # the edit that needed further files has failed or was undone
+        return _removal(facts, job)  # the edit that needed further files has failed or was undone
     if update and update.good_plan and brings(job, update.good_plan) and job_state(job) is JobState.FAILED:
         return Staging()  # it shows that the last good engine fetches its weights itself
-    if job is not None and job_state(job) is not JobState.COMPLETE and not brings(job, snapshot.plan):
-        return _removal(snapshot, job)  # its edit has failed or was undone
+    if job is not None and job_state(job) is not JobState.COMPLETE and not brings(job, facts.plan):
+        return _removal(facts, job)  # its edit has failed or was undone
     if update is not None and update.status.state not in {UpdateState.VERIFIED, UpdateState.UNPROVEN}:
         return Staging()
     if update is not None and update.good is not None and update.good.awaits_answer:
         return Staging()  # the former weights stay until a client has got an answer
-    return _remove_unused(snapshot, job, weights)
+    return _remove_unused(facts, running, job, weights)
 
 
-def _remove_unused(snapshot: Snapshot, job: Object | None, weights: State) -> Staging:
-    if _spares_weights(snapshot) or _SPARED in annotations_of(snapshot.job or {}):
-        return _remove_spared(snapshot, job, weights)
-    return _clean_up(snapshot, job) if weights is State.THERE else _removal(snapshot, job)
+def _remove_unused(facts: Facts, plan: ServicePlan, job: Object | None, weights: State) -> Staging:
+    if _spares_weights(facts, plan) or _SPARED in annotations_of(facts.job or {}):
+        return _remove_spared(facts, plan, job, weights)
+    return _clean_up(facts, plan, job) if weights is State.THERE else _removal(facts, job)
 
 
-def _spares_weights(snapshot: Snapshot) -> bool:
+def _spares_weights(facts: Facts, plan: ServicePlan) -> bool:
     """Tell whether the download leaves weights that its owner has given up, because a replica reads them."""
-    plan = snapshot.plan
-    if not (plan.consent.prune and engines(snapshot.pods) and _directory_to_keep(plan, plan)):
+    if not (plan.consent.prune and facts.engines and _directory_to_keep(plan, plan)):
         return False
-    if plan.names.jobs_swapped or reads_planned_weights(plan, snapshot.objects.get(plan.names.backend)):
+    if plan.names.jobs_swapped or reads_planned_weights(plan, facts.deployment):
         return False
-    return brings(snapshot.job, plan) and not mentions(snapshot.job, names.ENV_PREWARM_PRUNE)
+    return brings(facts.job, plan) and not mentions(facts.job, names.ENV_PREWARM_PRUNE)
 
 
-def _remove_spared(snapshot: Snapshot, job: Object | None, weights: State) -> Staging:
+def _remove_spared(facts: Facts, plan: ServicePlan, job: Object | None, weights: State) -> Staging:
     """Note on the download that it spares weights, and remove those once a replica has loaded its own."""
-    plan = snapshot.plan
-    if _SPARED not in annotations_of(snapshot.job or {}):
+    if _SPARED not in annotations_of(facts.job or {}):
         return _note_spared(plan, "true")
     if job is not None:
         if not brings(job, plan):
-            return _removal(snapshot, job)
+            return _removal(facts, job)
         return Staging() if job_state(job) is JobState.RUNNING else _note_spared(plan, None)
     keep = _directory_to_keep(plan, plan)
-    if keep and weights is State.THERE and _serves_only_new_weights(snapshot):
-        return Staging(writes=[_keep_only(snapshot, keep)])
+    if keep and weights is State.THERE and _serves_only_new_weights(facts):
+        return Staging(writes=[_keep_only(facts, plan, keep)])
     return Staging()
 
 
@@ -172,101 +148,104 @@ def _note_spared(plan: ServicePlan, value: str | None) -> Staging:
     return Staging(writes=[Write(Verb.PATCH, plan.names.prewarm_job, _STEP, patch, optional=True)])
 
 
-def _serves_only_new_weights(snapshot: Snapshot) -> bool:
-    pods = engines(snapshot.pods)
-    downloaded = completion_time(snapshot.job) or snapshot.now
-    if not any(map(is_ready, pods)) or any(created_at(pod, snapshot.now) < downloaded for pod in pods):
+def _serves_only_new_weights(facts: Facts) -> bool:
+    pods = facts.engines
+    downloaded = completion_time(facts.job) or facts.now
+    if not any(map(is_ready, pods)) or any(created_at(pod, facts.now) < downloaded for pod in pods):
         return False
-    backend = backend_state(snapshot)
-    return reads_planned_weights(snapshot.plan, backend.deployment) and not backend.rolling
+    backend = facts.backend
+    return reads_planned_weights(facts.plan, backend.deployment) and not backend.rolling
 
 
-def _is_void(job: Object, snapshot: Snapshot) -> bool:
+def _is_void(job: Object, facts: Facts) -> bool:
     """Tell whether a Job is from a backup, or its volume is gone. Even a finished Pod keeps a claim."""
-    if not controlled_by(job, snapshot.service):
-        return is_orphan_of(job, snapshot.service)
-    return snapshot.node_lost or deleting(snapshot.objects.get(snapshot.plan.names.cache_claim, {}))
+    if not controlled_by(job, facts.service):
+        return is_orphan_of(job, facts.service)
+    return facts.cache.node_lost or deleting(facts.objects.get(facts.plan.names.cache_claim, {}))
 
 
-def _download(snapshot: Snapshot, update: Update, wanted: ServicePlan, job: Object | None) -> Staging:
+def _download(
+    facts: Facts, running: ServicePlan, update: Update, wanted: ServicePlan, job: Object | None
+) -> Staging:
     """Start or judge the download of the wanted weights. Raises PlanError."""
-    if wanted.prewarm is None or wanted.names == snapshot.plan.names:
-        return _downloaded(snapshot, wanted)  # no second Job is needed
+    if wanted.prewarm is None or wanted.names == facts.plan.names:
+        return _downloaded(facts, wanted)  # no second Job is needed
     ref = wanted.names.prewarm_job
-    claim = snapshot.objects.get(wanted.names.cache_claim)
-    check_ownership(job, snapshot.service, ref=ref)
+    claim = facts.objects.get(wanted.names.cache_claim)
+    check_ownership(job, facts.service, ref=ref)
     if brings(job, wanted) and job_state(job) is JobState.COMPLETE and not wanted.unpinned:
-        return _downloaded(snapshot, wanted)
-    if snapshot.node_lost or deleting(claim or {}):
+        return _downloaded(facts, wanted)
+    if facts.cache.node_lost or deleting(claim or {}):
         return Staging()  # the running revision gets a new volume first
-    _check_consent(wanted, snapshot.plan)
-    if claim_writes := list(_claim_writes(snapshot, wanted)):
+    _check_consent(wanted, facts.plan)
+    if claim_writes := list(_claim_writes(facts, wanted)):
         return Staging(writes=claim_writes, requeue_after=0)
-    return _run_job(snapshot, update, wanted, job)
+    return _run_job(facts, running, update, wanted, job)
 
 
-def _downloaded(snapshot: Snapshot, wanted: ServicePlan) -> Staging:
+def _downloaded(facts: Facts, wanted: ServicePlan) -> Staging:
     """End the download, unless adapters are still being checked. Their Job needs the new claim too."""
     if not wanted.awaits_adapters:
         return Staging(seen=Seen(downloaded=True))
-    writes = (
-        [] if wanted.names.cache_claim in snapshot.plan.wanted() else list(_claim_writes(snapshot, wanted))
-    )
+    writes = [] if wanted.names.cache_claim in facts.plan.wanted() else list(_claim_writes(facts, wanted))
     return Staging(writes=writes, seen=Seen(progress="; the adapters are being checked"))
 
 
-def _run_job(snapshot: Snapshot, update: Update, wanted: ServicePlan, job: Object | None) -> Staging:
+def _run_job(
+    facts: Facts, running: ServicePlan, update: Update, wanted: ServicePlan, job: Object | None
+) -> Staging:
     """Create, follow or remove the Job, now that its volume is as the edit wants it."""
     ref = wanted.names.prewarm_job
-    if _blocks_a_replica(snapshot, wanted, job):
-        return replace(_removal(snapshot, job), requeue_after=RECHECK)
+    if _blocks_a_replica(facts, wanted, job):
+        return replace(_removal(facts, job), requeue_after=RECHECK)
 
     # A download that found the volume full starts again once the volume has grown.
-    is_growing = _is_growing(snapshot.objects.get(wanted.names.cache_claim))
+    is_growing = _is_growing(facts.objects.get(wanted.names.cache_claim))
     attempt = f"{update.status.revision} {update.status.attempt}{' growing' if is_growing else ''}"
     if job is None:
         # If the running revision has not answered yet, older weights may be the only good ones.
         is_unanswered = update.good is not None and update.good.awaits_answer
-        keep = "" if is_unanswered else _directory_to_keep(snapshot.plan, wanted)
-        new = _render(snapshot, wanted, keep=keep, is_there=False)
+        keep = "" if is_unanswered else _directory_to_keep(facts.plan, wanted)
+        placed = replace(wanted, download_site=download_site(facts, wanted, facts.cache.for_update))
+        new = _render(facts, running, placed, keep=keep, is_there=False)
         new["metadata"]["annotations"][_ATTEMPT] = attempt
         return Staging(writes=[Write(Verb.CREATE, ref, _STEP, new)], requeue_after=RECHECK)
     if annotations_of(job).get(_ATTEMPT) != attempt:
-        return _removal(snapshot, job)
-    return _follow(snapshot, job, is_growing=is_growing)
+        return _removal(facts, job)
+    return _follow(facts, job, is_growing=is_growing)
 
 
-def _blocks_a_replica(snapshot: Snapshot, wanted: ServicePlan, job: Object | None) -> bool:
+def _blocks_a_replica(facts: Facts, wanted: ServicePlan, job: Object | None) -> bool:
     """Tell whether the download keeps a ReadWriteOnce disk from a replica. The next Job follows it."""
-    plan = snapshot.plan
+    plan = facts.plan
     if plan.cache is None or not plan.cache.one_node or not _share_volume(plan, wanted):
         return False
-    replicas = snapshot.backend_pods
+    replicas = facts.backend_pods
     if nodes := {node_of([pod]) for pod in replicas} - {""}:
-        return node_of(filter(active, pods_of(job, snapshot.pods))) not in {"", *nodes}
+        return node_of(filter(active, pods_of(job, facts.pods))) not in {"", *nodes}
     # Replicas that must share a node are also tied to the download's, so they get no other while it runs.
-    return plan.kept_on_one_node and any(_may_still_get_a_node(pod, snapshot) for pod in replicas)
+    return plan.kept_on_one_node and any(_may_still_get_a_node(pod, facts) for pod in replicas)
 
 
-def _may_still_get_a_node(pod: Object, snapshot: Snapshot) -> bool:
+def _may_still_get_a_node(pod: Object, facts: Facts) -> bool:
     """A Pod that waits for longer must not hold up the edit, which may be what repairs it."""
-    return condition_of(pod, "PodScheduled").get("status") == "False" and _age(pod, snapshot) < BEFORE_START
+    return condition_of(pod, "PodScheduled").get("status") == "False" and _age(pod, facts) < BEFORE_START
 
 
-def _follow(snapshot: Snapshot, job: Object, *, is_growing: bool) -> Staging:
-    pods = pods_of(job, snapshot.pods)
-    status = prewarm_status(job, pods, answer=snapshot.update_download)
+def _follow(facts: Facts, job: Object, *, is_growing: bool) -> Staging:
+    pods = pods_of(job, facts.pods)
+    status = prewarm_status(job, pods, answer=facts.update_download)
     if status.state is PrewarmState.COMPLETE:
         # Its Pod's report of the digest may be late, or may have gone with the Pod.
-        return Staging(requeue_after=RECHECK) if pods else _removal(snapshot, job)
-    failure = _failure(status, is_stuck=_is_stuck(snapshot, job, status), is_growing=is_growing)
+        return Staging(requeue_after=RECHECK) if pods else _removal(facts, job)
+    failure = _failure(status, is_stuck=_is_stuck(facts, job, status), is_growing=is_growing)
     return Staging(seen=Seen(failure=failure, progress=with_progress("", status)), requeue_after=RECHECK)
 
 
-def _is_stuck(snapshot: Snapshot, job: Object, status: PrewarmStatus) -> bool:
+def _is_stuck(facts: Facts, job: Object, status: PrewarmStatus) -> bool:
     """Tell whether the download can't start, as with a missing Secret or a Pod that fits no node."""
-    pods = pods_of(job, snapshot.pods)
-    waited = min(_age(each, snapshot) for each in (job, *pods))
+    pods = pods_of(job, facts.pods)
+    waited = min(_age(each, facts) for each in (job, *pods))
     # No container runs between two steps of a pull either.
     steps = (step for pod in pods for step in container_statuses(pod, INIT, MAIN))
     is_between_steps = not status.message and any(state_of(step, "terminated") for step in steps)
@@ -285,13 +264,13 @@ def _check_consent(wanted: ServicePlan, good: ServicePlan) -> None:
         )
 
 
-def _claim_writes(snapshot: Snapshot, wanted: ServicePlan) -> Iterator[Write]:
+def _claim_writes(facts: Facts, wanted: ServicePlan) -> Iterator[Write]:
     """Create or grow the claim for the new weights. Raises PlanError if it can't take them."""
     if (shared := wanted.shared_claim) is not None:
-        check_shared_claim(snapshot.objects.get(shared), ref=shared, service=wanted.names.service, owner="")
-    for rendered in render_all(wanted, demand_token=snapshot.demand_token):
+        check_shared_claim(facts.objects.get(shared), ref=shared, service=wanted.names.service, owner="")
+    for rendered in render_all(wanted, demand_token=facts.demand_token):
         if rendered.ref == wanted.names.cache_claim:
-            writes = create_or_adopt(rendered, replace(snapshot, plan=wanted))
+            writes = create_or_adopt(rendered, facts, wanted)
             # The claim's metadata follows the running revision.
             yield from (write for write in writes if "spec" in write.body)
 
@@ -320,32 +299,31 @@ def _failure(status: PrewarmStatus, *, is_stuck: bool, is_growing: bool) -> Fail
     return None
 
 
-def _clean_up(snapshot: Snapshot, job: Object | None) -> Staging:
+def _clean_up(facts: Facts, plan: ServicePlan, job: Object | None) -> Staging:
     """Remove unused weights, and leave SERVICE-prewarm as the only Job."""
-    plan = snapshot.plan
-    has_served = snapshot.update is not None and snapshot.update.status.state is UpdateState.VERIFIED
+    has_served = facts.update is not None and facts.update.status.state is UpdateState.VERIFIED
     keep = _directory_to_keep(plan, plan) if has_served else ""
     if not plan.names.jobs_swapped and (job is None or not keep):
-        return _removal(snapshot, job)
+        return _removal(facts, job)
     if job is not None and brings(job, plan):
         if job_state(job) is JobState.RUNNING:
             return Staging()
-        pause = RETRY_PAUSE.total_seconds() - _age(job, snapshot)
+        pause = RETRY_PAUSE.total_seconds() - _age(job, facts)
         is_retried = plan.names.jobs_swapped and pause > 0
-        return Staging(requeue_after=pause) if is_retried else _removal(snapshot, job)
-    in_use = snapshot.update.good.stamp if snapshot.update and snapshot.update.good else live_stamp(snapshot)
-    if any(stamp_of(pod) != in_use for pod in engines(snapshot.pods)):
+        return Staging(requeue_after=pause) if is_retried else _removal(facts, job)
+    in_use = facts.update.good.stamp if facts.update and facts.update.good else facts.live_stamp
+    if any(stamp_of(pod) != in_use for pod in facts.engines):
         return Staging()  # a replica may still read the other weights
     ref = plan.names.spare_job
     writes = [Write(Verb.DELETE, ref, _STEP, job, optional=True)] if job else []
-    return Staging(writes=[*writes, _keep_only(snapshot, keep)])
+    return Staging(writes=[*writes, _keep_only(facts, plan, keep)])
 
 
-def _keep_only(snapshot: Snapshot, keep: str) -> Write:
+def _keep_only(facts: Facts, plan: ServicePlan, keep: str) -> Write:
     """Create the Job that removes all weights but those in the directory `keep`."""
     # It would refill a cache that was emptied meanwhile.
-    plan = snapshot.plan.at_commit(downloaded_commit(snapshot))
-    new = _render(snapshot, replace(plan, names=plan.names.swapped()), keep=keep, is_there=True)
+    plan = plan.at_commit(downloaded_commit(facts))
+    new = _render(facts, plan, replace(plan, names=plan.names.swapped()), keep=keep, is_there=True)
     return Write(Verb.CREATE, plan.names.spare_job, _STEP, new, optional=True)
 
 
@@ -363,13 +341,12 @@ def _share_volume(one: ServicePlan, other: ServicePlan) -> bool:
     return one.cache.claim_name == other.cache.claim_name and one.cache.host_path == other.cache.host_path
 
 
-def _render(snapshot: Snapshot, plan: ServicePlan, *, keep: str, is_there: bool) -> Object:
-    running = snapshot.plan
+def _render(facts: Facts, running: ServicePlan, plan: ServicePlan, *, keep: str, is_there: bool) -> Object:
     site = plan.download_site
     if _share_volume(running, plan):
         if running.node and placement(running).get("nodeSelector") == placement(plan).get("nodeSelector"):
             site = DownloadSite(nodes=(running.node,))
-        elif node_of(snapshot.backend_pods) and plan.cache is not None and plan.cache.one_node:
+        elif node_of(facts.backend_pods) and plan.cache is not None and plan.cache.one_node:
             site = None  # its affinity leads it to the replica that has the disk
         elif site is not None and site.reserve:
             site = None  # it would take the accelerator of the revision that answers
@@ -378,20 +355,20 @@ def _render(snapshot: Snapshot, plan: ServicePlan, *, keep: str, is_there: bool)
     # Only the running plan knows the namespace's limits.
     templates = replace(plan.pod_templates, bounds=running.pod_templates.bounds)
     job = with_common_metadata(customized(job, plan.defaults, templates), plan.service.spec.common_metadata)
-    return owned(job, snapshot.service)
+    return owned(job, facts.service)
 
 
-def _removal(snapshot: Snapshot, job: Object | None) -> Staging:
+def _removal(facts: Facts, job: Object | None) -> Staging:
     """Delete the spare Job. Its name stays taken until its Pod can no longer remove any weights."""
     if job is None or deleting(job):
         return Staging()
-    return Staging(writes=[Write(Verb.REPLACE, snapshot.plan.names.spare_job, _STEP, job)])
+    return Staging(writes=[Write(Verb.REPLACE, facts.plan.names.spare_job, _STEP, job)])
 
 
 def _failed(failure: Failure) -> Staging:
     return Staging(seen=Seen(failure=failure))
 
 
-def _age(obj: Object, snapshot: Snapshot) -> float:
-    began = time_of((obj.get("status") or {}).get("startTime")) or created_at(obj, snapshot.now)
-    return (snapshot.now - began).total_seconds()
+def _age(obj: Object, facts: Facts) -> float:
+    began = time_of((obj.get("status") or {}).get("startTime")) or created_at(obj, facts.now)
+    return (facts.now - began).total_seconds()

@@ -1,0 +1,1 @@
+"""Reads Kubernetes objects into typed values, for all stages of a pass. Pure."""

@@ -1,0 +1,1 @@
+"""Chooses the revision that should run, and its plan, from what the watches show. Pure."""
