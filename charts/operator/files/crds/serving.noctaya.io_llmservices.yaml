@@ -1128,7 +1128,7 @@ spec:
                     type: integer
                   state:
                     description: The requested state.
-                    enum: &id008
+                    enum: &id009
                     - Awake
                     - Asleep
                     type: string
@@ -1263,6 +1263,12 @@ spec:
                     description: When the engine's process started.
                     format: date-time
                     type: string
+                  waitsFor:
+                    description: 'Weights: they are downloaded again. Turn: other services had the accelerators.'
+                    enum: &id007
+                    - Weights
+                    - Turn
+                    type: string
                   wakeStarted:
                     description: When the engine began to wake; absent if it was started instead.
                     format: date-time
@@ -1271,7 +1277,7 @@ spec:
                     description: When the weights were available.
                     format: date-time
                     type: string
-                required: &id007
+                required: &id008
                 - outcome
                 - requested
                 type: object
@@ -1310,7 +1316,7 @@ spec:
                     description: When this replica first failed in this way.
                     format: date-time
                     type: string
-                required: &id010
+                required: &id011
                 - time
                 - message
                 type: object
@@ -1444,6 +1450,13 @@ spec:
                   reason:
                     description: Reason for a failed attempt, in CamelCase.
                     type: string
+                  remark:
+                    description: 'Present if message is a remark on a download that has succeeded: LeftOut
+                      if further copies of the weights were left out, and else Note.'
+                    type: string
+                  retry:
+                    description: True while a Job follows one that has failed.
+                    type: boolean
                   revision:
                     description: 'What was downloaded: the commit of a hub repository, or a digest.'
                     type: string
@@ -1596,6 +1609,10 @@ spec:
                       description: When the engine's process started.
                       format: date-time
                       type: string
+                    waitsFor:
+                      description: 'Weights: they are downloaded again. Turn: other services had the accelerators.'
+                      enum: *id007
+                      type: string
                     wakeStarted:
                       description: When the engine began to wake; absent if it was started instead.
                       format: date-time
@@ -1604,11 +1621,15 @@ spec:
                       description: When the weights were available.
                       format: date-time
                       type: string
-                  required: *id007
+                  required: *id008
                   type: object
                 maxItems: 4
                 type: array
                 x-kubernetes-list-type: atomic
+              refusedPod:
+                description: 'Whose Pod admission refuses, if Degraded says so: engine, download, gateway
+                  or scaler.'
+                type: string
               repair:
                 description: The current or last repair of the weights, the kernels or the choice of a
                   node.
@@ -1702,9 +1723,9 @@ spec:
                         type: integer
                       state:
                         description: 'Awake: replicas run without demand. Asleep: none runs.'
-                        enum: *id008
+                        enum: *id009
                         type: string
-                    required: &id009
+                    required: &id010
                     - name
                     - state
                     - replicas
@@ -1723,9 +1744,9 @@ spec:
                         type: integer
                       state:
                         description: 'Awake: replicas run without demand. Asleep: none runs.'
-                        enum: *id008
+                        enum: *id009
                         type: string
-                    required: *id009
+                    required: *id010
                     type: object
                   nextStart:
                     description: When the next window takes effect.
@@ -1918,7 +1939,7 @@ spec:
                         description: When this replica first failed in this way.
                         format: date-time
                         type: string
-                    required: *id010
+                    required: *id011
                     type: object
                   lastGood:
                     description: The last revision that served.
@@ -1974,6 +1995,9 @@ spec:
                   revision:
                     description: Identifies the revision that the service and its runtime ask for.
                     type: string
+                  sharedFailure:
+                    description: True if lastGood has failed in the same way since the rollback.
+                    type: boolean
                   since:
                     description: When this state began.
                     format: date-time

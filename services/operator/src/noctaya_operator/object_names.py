@@ -45,7 +45,7 @@ class ObjectNames:
     service: str
     namespace: str
     jobs_swapped: bool = False
-    """Whether the weights came with the Job SERVICE-update; see `decide.update.jobs`."""
+    """Whether the weights came with the Job SERVICE-update; see `intent.jobs`."""
 
     @cached_property
     def scaled_object(self) -> ObjectRef:

@@ -183,6 +183,13 @@ def test_the_remarks_of_a_complete_download_outlive_its_pod(remarks: str) -> Non
     assert prewarm_status(job("Complete"), [], before=status) == status
 
 
+def test_a_remark_is_known_by_its_field_whatever_its_words() -> None:
+    report = {"code": 0, "message": "done, without the ONNX copy", "remark": "LeftOut"}
+    status = prewarm_status(job("Complete"), [pod(container("prewarm", report), phase="Succeeded")])
+    assert (status.message, status.remark) == (report["message"], "LeftOut")
+    assert prewarm_status(job("Complete"), [], before=status) == status
+
+
 @pytest.mark.parametrize(
     ("cause", "advises"),
     [

@@ -43,6 +43,7 @@ def test_m7_the_last_message_names_what_was_left_out(hub: Hub, served: Served, t
     run = fetch(served, target, source=MODEL)
     assert downloaded(hub) == marked(target) == {"config.json", "model.safetensors"}
     assert "(pytorch_model.bin)" in str(describe(run, None)["message"])
+    assert describe(run, None)["remark"] == "LeftOut"
 
 
 def test_m7_a_complete_cache_keeps_all_its_files_even_through_a_repair(

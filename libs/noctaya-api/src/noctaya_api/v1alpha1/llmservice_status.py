@@ -62,6 +62,12 @@ class PrewarmStatus(KubeModel):
     message: str | None = Field(
         default=None, description="Why the download failed or waits, or which files it left out."
     )
+    remark: str | None = Field(
+        default=None,
+        description="Present if message is a remark on a download that has succeeded: LeftOut if further "
+        "copies of the weights were left out, and else Note.",
+    )
+    retry: bool | None = Field(default=None, description="True while a Job follows one that has failed.")
 
 
 class ModelStatus(KubeModel):
@@ -85,6 +91,13 @@ class ActivationOutcome(StrEnum):
     IN_PROGRESS = "InProgress"
     SUCCEEDED = "Succeeded"
     FAILED = "Failed"
+
+
+class StartWait(StrEnum):
+    """What holds a start up although nothing has failed."""
+
+    WEIGHTS = "Weights"
+    TURN = "Turn"
 
 
 class ActivationDurations(KubeModel):
@@ -177,6 +190,10 @@ class ActivationRecord(KubeModel):
     )
     durations: ActivationDurations | None = Field(default=None, description="Time spent in each phase.")
     message: str | None = Field(default=None, description="What is blocking the start.")
+    waits_for: StartWait | None = Field(
+        default=None,
+        description="Weights: they are downloaded again. Turn: other services had the accelerators.",
+    )
 
 
 class PodWait(KubeModel):
@@ -364,6 +381,10 @@ class LLMServiceStatus(KubeModel):
         default=None, description="Why an engine last failed; it stays until a start succeeds."
     )
     pod_wait: PodWait | None = Field(default=None, description="Present while a Pod has no node.")
+    refused_pod: str | None = Field(
+        default=None,
+        description="Whose Pod admission refuses, if Degraded says so: engine, download, gateway or scaler.",
+    )
     failed_start: FailedStart | None = Field(
         default=None, description="The last start, if it failed; it stays until a replica serves."
     )

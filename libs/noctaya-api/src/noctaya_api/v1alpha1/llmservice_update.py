@@ -78,6 +78,9 @@ class UpdateStatus(KubeModel):
         description="True if the next try waits until the model sleeps, because the last one found "
         "no capacity beside the serving replicas.",
     )
+    shared_failure: bool | None = Field(
+        default=None, description="True if lastGood has failed in the same way since the rollback."
+    )
     failed_tries: Int32 | None = Field(
         default=None,
         description="Counts the failed tries that held an accelerator. The pause before retryAt "

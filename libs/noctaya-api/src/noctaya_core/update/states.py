@@ -34,7 +34,7 @@ _MESSAGES: Final = {
     UpdateState.TRYING: "the new revision is starting",
 }
 _NO_FAILURE: Final = dict.fromkeys(("reason", "cause", "failure", "retry_at", "failed_tries"))
-_OF_ONE_STATE: Final = dict.fromkeys(("blocked_since", "retry_when_asleep"))
+_OF_ONE_STATE: Final = dict.fromkeys(("blocked_since", "retry_when_asleep", "shared_failure"))
 WENT_BACK: Final = "The previous revision answers instead."
 
 
@@ -127,6 +127,15 @@ def next_look(status: UpdateStatus, now: datetime) -> float | None:
     return RECHECK if status.state is UpdateState.TRYING else None
 
 
+def with_outcome(status: UpdateStatus, outcome: str = WENT_BACK) -> UpdateStatus:
+    """Write the message of a rollback: its cause, the `outcome` for clients, and what comes next."""
+    if status.shared_failure:
+        outcome = "The previous revision has failed in the same way, so the update is tried again."
+    elif status.retry_when_asleep:
+        outcome += " The next try waits until the model sleeps, because a second replica has no room."
+    return status.model_copy(update={"message": " ".join(filter(None, (status.cause, outcome)))})
+
+
 def _holds(stored: UpdateStatus, wanted: Wanted) -> bool:
     """Tell whether the stored state is still about what is wanted."""
     if stored.revision != wanted.revision:
@@ -182,22 +191,18 @@ def _fail(
 
 def _postponed(status: UpdateStatus, now: datetime) -> UpdateStatus:
     """End a further try that got no capacity. The cause stays that of the last real try."""
-    plan = "The next try waits until the model sleeps, because a second replica has no room."
-    message = " ".join(filter(None, (status.cause, WENT_BACK, plan)))
-    return _enter(
-        status, UpdateState.ROLLED_BACK, now, message=message, retry_at=time_text(now), retry_when_asleep=True
-    )
+    waiting = _enter(status, UpdateState.ROLLED_BACK, now, retry_at=time_text(now), retry_when_asleep=True)
+    return with_outcome(waiting)
 
 
 def _excused(status: UpdateStatus) -> UpdateStatus:
     """Take back the blame for a failure that the last good revision shares."""
-    shared = "The previous revision has failed in the same way, so the update is tried again."
     changes = {
-        "message": " ".join(filter(None, (status.cause, shared))),
+        "shared_failure": True,
         "retry_at": time_text(datetime.fromisoformat(status.since) + RETRY_PAUSE),
         "failed_tries": None,
     }
-    return status.model_copy(update=changes)
+    return with_outcome(status.model_copy(update=changes))
 
 
 def _sentence(clause: str) -> str:

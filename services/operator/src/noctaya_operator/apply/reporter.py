@@ -18,6 +18,7 @@ from noctaya_operator.kube.errors import Invalid
 from noctaya_operator.kube.events import EventRecorder
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.metrics import OperatorMetrics
+from noctaya_operator.older_words import with_newer_fields
 from noctaya_operator.report.events import Event, begins_to_give, events_of
 
 log = logging.getLogger(__name__)
@@ -74,7 +75,7 @@ class Reporter:
         if written:
             if status.usage is not None:
                 self._note_pruning(wanted["usage"], (stored.get("status") or {}).get("usage"))
-            before = stored_status(LLMServiceStatus, service)
+            before = with_newer_fields(stored_status(LLMServiceStatus, service))
             self.emit(stored, events_of(before, status))
             self._account(key_of(stored), before, status)
 

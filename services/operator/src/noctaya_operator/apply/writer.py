@@ -1,4 +1,4 @@
-"""Sends writes to the API server, counts them, and keeps their answers for the next snapshot.
+"""Sends writes to the API server, counts them, and keeps their answers for the next pass.
 
 The API server validates changed Pod and claim templates in a dry run, before a pass writes anything.
 """

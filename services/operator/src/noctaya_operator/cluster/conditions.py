@@ -113,6 +113,13 @@ def failure_of(status: LLMServiceStatus) -> Condition | None:
     return degraded if degraded is not None and degraded.status is ConditionStatus.TRUE else None
 
 
+def open_failure(status: LLMServiceStatus) -> str | None:
+    """The reason of a failure that the service has not recovered from. A retry is not yet a recovery."""
+    if degraded := failure_of(status):
+        return degraded.reason
+    return StepReason.PREWARM_FAILED if status.prewarm and status.prewarm.retry else None
+
+
 def records_of(status: LLMServiceStatus) -> list[ActivationRecord]:
     """All activations of a status, newest first."""
     return list(filter(None, (status.last_activation, *status.recent_activations)))

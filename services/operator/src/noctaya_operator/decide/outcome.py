@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from noctaya_api.conditions import Phase
+from noctaya_api.conditions import Phase, StepReason
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, FailedStart, PrewarmStatus
 from noctaya_core.standby.plan import memory_note
 
-from noctaya_operator.cluster.conditions import Verdict, records_of
+from noctaya_operator.cluster.conditions import Verdict, open_failure, records_of
 from noctaya_operator.cluster.drift import owned_fields
 from noctaya_operator.cluster.symptoms import BackendState, Finding
 from noctaya_operator.decide.orders import Orders
@@ -28,7 +28,7 @@ from noctaya_operator.judge.failed_start import failed_start, in_force
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.prewarm import download_progress
 from noctaya_operator.judge.standby import waits_for_device
-from noctaya_operator.judge.turns import MISSED_TURN, is_queued, missed_turn
+from noctaya_operator.judge.turns import is_queued, missed_turn
 from noctaya_operator.judge.verdict import Failed, Progressing, StartVerdict
 from noctaya_operator.kube.objects import Object, annotations_of, deleting, metadata_of
 from noctaya_operator.plan.download import JobState, job_state
@@ -94,7 +94,10 @@ def outcome_of(
     prewarm = download_progress(facts, remaining_job) if orders.plan.prewarm else None
     if prewarm is not None and repair is not None and repair.obstacle:
         job = JobState.FAILED
-        prewarm = prewarm.model_copy(update={"message": repair.obstacle})
+        prewarm = prewarm.model_copy(update={"message": repair.obstacle, "remark": None})
+    has_failed_before = open_failure(facts.status) == StepReason.PREWARM_FAILED
+    if prewarm is not None and has_failed_before and job in {JobState.ABSENT, JobState.RUNNING}:
+        prewarm = prewarm.model_copy(update={"retry": True})
 
     refusal = judgment.refusal
     failed = failed_start(facts, judgment, found, held=orders.held)
@@ -179,7 +182,6 @@ def _activations(
     if orders.trial.going_on and not (judgment.backend.ready or (last and last.ended is None)):
         # Nobody waits for a trial, so only a success is recorded: it tells how long a start takes.
         return records_of(before)
-    missed = MISSED_TURN if missed_turn(facts, judgment.turns) else None
     wait = facts.pod_wait
     stuck = wait.message if wait and not (is_passing(wait) or is_queued(judgment.turns)) else None
     seen = ActivationFacts(
@@ -188,7 +190,8 @@ def _activations(
         ready=judgment.backend.ready,
         pods=judgment.backend.pods,
         pulled=facts.images_pulled,
-        problem=found.message if found.hard else missed or stuck,
+        problem=found.message if found.hard else stuck,
+        missed_turn=not found.hard and missed_turn(facts, judgment.turns),
         nodes_requested=facts.placing.nodes_requested,
         gateways=facts.activations,
         # A pass that failed may not have counted the replicas.

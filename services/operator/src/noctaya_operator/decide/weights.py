@@ -16,6 +16,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason
 from noctaya_api.v1alpha1.llmservice_repair import RepairStatus
+from noctaya_api.v1alpha1.llmservice_status import PrewarmState
 from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.cluster.drift import pod_hash, pulls_hash, stored_pod_hash, template_sources
@@ -25,7 +26,7 @@ from noctaya_operator.decide.writes import Verb, Write
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.consent import REPLACED, claim_hash, job_hash, replaced_hashes, stored_hash
 from noctaya_operator.intent.repair import is_downloading
-from noctaya_operator.judge.prewarm import has_left_out_files, prewarm_status
+from noctaya_operator.judge.prewarm import prewarm_status
 from noctaya_operator.kube.objects import (
     Object,
     annotations_of,
@@ -396,7 +397,7 @@ def remember_left_out(facts: Facts) -> Iterator[Write]:
     if job is None or kept_by(job) or LEFT_OUT in annotations_of(job):
         return
     status = prewarm_status(job, pods_of(job, facts.pods), before=facts.status.prewarm)
-    if has_left_out_files(status):
+    if status.state is PrewarmState.COMPLETE and status.remark == names.REMARK_LEFT_OUT:
         patch = {"metadata": {"annotations": {LEFT_OUT: "true"}}}
         yield Write(
             Verb.PATCH, facts.plan.names.prewarm_job, StepReason.APPLY_PREWARM_JOB, patch, optional=True

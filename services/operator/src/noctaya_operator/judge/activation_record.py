@@ -25,6 +25,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
     ActivationOutcome,
     ActivationRecord,
     LLMServiceStatus,
+    StartWait,
 )
 from noctaya_core.activation_timeline import phases, swap_fields, wake_record
 from noctaya_core.turns.messages import CALLED_OFF
@@ -57,6 +58,7 @@ _REST_OF_A_SECOND: Final = timedelta(milliseconds=999)
 
 GIVEN_UP: Final = "its requests ended before the engine was awake"
 FORGOTTEN: Final = "its gateway ended before the engine was awake"
+MISSED_TURN: Final = "other services had their turns for as long as requests waited"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -74,6 +76,7 @@ class ActivationFacts:
     """When the images of a Pod were there, by its name; only the kubelet's Events tell."""
     problem: str | None
     """What stands in the way, None when nothing does."""
+    missed_turn: bool = False
     nodes_requested: Mapping[str, str] | None = None
     """When an autoscaler began to add a node for a Pod, by the Pod's name."""
     gateways: Sequence[ListedActivation] = ()
@@ -119,8 +122,9 @@ def _at_zero(record: ActivationRecord, facts: ActivationFacts, now: datetime) ->
     outcome = record.outcome
     if outcome is ActivationOutcome.IN_PROGRESS and facts.downloading:
         undone = dict.fromkeys(("pod", "replicas_written", "node_requested", *OF_THE_POD))
-        record = measured(record.model_copy(update={**undone, "message": AWAITS_WEIGHTS}))
-    if record.message == AWAITS_WEIGHTS and _is_awaited(record, facts):
+        wait = {"message": AWAITS_WEIGHTS, "waits_for": StartWait.WEIGHTS}
+        record = measured(record.model_copy(update=undone | wait))
+    if record.waits_for is StartWait.WEIGHTS and _is_awaited(record, facts):
         return record
     if outcome is ActivationOutcome.IN_PROGRESS:
         outcome = ActivationOutcome.FAILED
@@ -147,7 +151,7 @@ def _ready_for_a_gateway(record: ActivationRecord, gateways: Sequence[ListedActi
         return record
     if not (ready := _earliest(each.ready for each in _overlapping(record, gateways))):
         return record
-    changes = {"outcome": ActivationOutcome.SUCCEEDED, "ready": ready, "message": None}
+    changes = {"outcome": ActivationOutcome.SUCCEEDED, "ready": ready, "message": None, "waits_for": None}
     return _answered(measured(in_order(record.model_copy(update=changes))), gateways)
 
 
@@ -203,7 +207,9 @@ def _answered(record: ActivationRecord, gateways: Sequence[ListedActivation]) ->
 
 
 def _advanced(record: ActivationRecord, facts: ActivationFacts, now: datetime) -> ActivationRecord:
-    changes: dict[str, Any] = {"message": facts.problem}
+    changes: dict[str, Any] = {"message": facts.problem, "waits_for": None}
+    if facts.missed_turn:
+        changes = {"message": MISSED_TURN, "waits_for": StartWait.TURN}
     if facts.desired > 0 and record.replicas_written is None:
         changes["replicas_written"] = timestamp(now)
     pod = _followed(record.pod, facts.pods)
@@ -222,7 +228,7 @@ def _advanced(record: ActivationRecord, facts: ActivationFacts, now: datetime) -
             changes["started"] = record.started or timestamp(now)
     if facts.ready > 0:
         changes["ready"] = changes.get("ready") or timestamp(now)
-        changes |= {"outcome": ActivationOutcome.SUCCEEDED, "message": None}
+        changes |= {"outcome": ActivationOutcome.SUCCEEDED, "message": None, "waits_for": None}
     elif "ready" in changes:
         # The Deployment has to see it too before requests are sent there.
         changes["ready"] = None

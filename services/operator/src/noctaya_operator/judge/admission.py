@@ -9,10 +9,8 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
-from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_core.cluster.queues import Queue, queue_trouble
 
-from noctaya_operator.cluster.conditions import failure_of
 from noctaya_operator.cluster.symptoms import refusal
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.kube.objects import (
@@ -34,7 +32,6 @@ DOWNLOAD: Final = "download"
 GATEWAY: Final = "gateway"
 SCALER: Final = "scaler"
 
-_MESSAGE: Final = re.compile(r"the \w+'s Pod (is|would be) refused: ")
 _USED: Final = re.compile(r" used: \S+,(?= limited: )")
 
 
@@ -101,12 +98,6 @@ def describe_refusal(part: str, denial: str, *, is_real: bool) -> tuple[Observat
 def refusal_message(part: str, cause: str, *, is_real: bool) -> str:
     """Say that a real Pod is refused, or that the next one would be."""
     return f"the {part}'s Pod {'is' if is_real else 'would be'} refused: {cause}"
-
-
-def shows_pod_refusal(stored: LLMServiceStatus) -> bool:
-    """Tell whether an earlier pass has reported a `refusal_message`, of which only the words are stored."""
-    failure = failure_of(stored)
-    return failure is not None and _MESSAGE.match(failure.message) is not None
 
 
 def named_queue(template: Object) -> str:

@@ -11,7 +11,7 @@ from hashlib import sha256
 from typing import Final
 
 from noctaya_api.conditions import ConditionType, ObservationReason
-from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, FailedStart
+from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, FailedStart, StartWait
 
 from noctaya_operator.cluster.conditions import (
     FAILURE_DELAY,
@@ -23,8 +23,6 @@ from noctaya_operator.cluster.conditions import (
 from noctaya_operator.cluster.symptoms import Finding
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.pod_wait import is_passing
-from noctaya_operator.judge.activation_record import AWAITS_WEIGHTS
-from noctaya_operator.judge.admission import shows_pod_refusal
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.standby import waits_for_device
 from noctaya_operator.judge.turns import missed_turn
@@ -83,7 +81,7 @@ def _failure(facts: Facts, judgment: Judgment, found: Finding, *, held: bool) ->
     backend = judgment.backend
     known = facts.status.failed_start
     before = failure_of(facts.status)
-    if shows_pod_refusal(facts.status):
+    if facts.status.refused_pod:
         before = None  # it needs no record, because it shows for as long as its rule holds
     if before and (
         before.reason not in _START_FAILURES or before.observed_generation != generation_of(facts.service)
@@ -122,7 +120,7 @@ def _timed_out(facts: Facts, judgment: Judgment, since: datetime | None, *, at_z
     if (
         record is None
         or record.outcome is not ActivationOutcome.IN_PROGRESS
-        or record.message == AWAITS_WEIGHTS
+        or record.waits_for is StartWait.WEIGHTS
     ):
         return False
     begun = max(filter(None, (datetime.fromisoformat(record.requested), since, facts.now - RECENT)))

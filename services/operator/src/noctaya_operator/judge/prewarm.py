@@ -31,8 +31,7 @@ from noctaya_operator.plan.download import (
 from noctaya_operator.watched import pods_of
 
 _NORMAL_REASONS: Final = frozenset({ObservationReason.STARTING, ObservationReason.MODEL_LOADING})
-_FAILURE_FIELDS: Final = ("code", "reason", "message")
-_SUCCESS_WITH_REMARKS: Final = "the model is complete and verified; "
+_RESULT_FIELDS: Final = ("code", "reason", "message", "remark")
 _LIVE_FIELDS: Final = ("bytes_per_second", "current_file", "eta_seconds")
 _ENDED: Final = {JobState.COMPLETE: PrewarmState.COMPLETE, JobState.FAILED: PrewarmState.FAILED}
 UNRESOLVED = "the download did not report the digest or revision; delete the Job to resolve it again"
@@ -57,12 +56,15 @@ def prewarm_status(
         values["node"] = before.node
         if before.code is None:
             # The message said why the agent could not start, which is diagnosed again below.
-            values |= dict.fromkeys(_FAILURE_FIELDS)
+            values |= dict.fromkeys(_RESULT_FIELDS)
     values |= _fields_of(last_exit) | dict.fromkeys(_LIVE_FIELDS) | _fields_of(answer)
     if state is not JobState.RUNNING:
         values |= dict.fromkeys(_LIVE_FIELDS)
     if state is JobState.COMPLETE or (last_exit is not None and not last_exit.failure):
-        values |= dict.fromkeys(_FAILURE_FIELDS) | {"message": _remarks(last_exit, same_job)}
+        values |= dict.fromkeys(_RESULT_FIELDS)
+        # The message of a success stays only if it says more than that, as of files left out.
+        if remarked := next((each for each in (last_exit, same_job) if each and each.remark), None):
+            values |= {"message": remarked.message, "remark": remarked.remark}
     if not values.get("message") and (why := _obstacle(state, job, running)):
         values["message"] = why
     values["node"] = node_of(pods) or values["node"]
@@ -95,12 +97,7 @@ def download_progress(facts: Facts, job: Object | None) -> PrewarmStatus:
     message = UNRESOLVED if unresolved else job_refusal(facts.plan, facts.job_denial)
     if facts.pod_wait is not None and facts.pod_wait.download:
         message = facts.pod_wait.message
-    return status.model_copy(update={"message": message}) if message and job is not None else status
-
-
-def has_left_out_files(status: PrewarmStatus) -> bool:
-    """Tell whether a download has skipped further copies of the weights. Agents say so only in words."""
-    return status.state is PrewarmState.COMPLETE and "; left out " in (status.message or "")
+    return status.model_copy(update={"message": message, "remark": None}) if message and job else status
 
 
 def _of_replica(download: ReplicaDownload, pinned: PrewarmStatus) -> PrewarmStatus:
@@ -121,12 +118,6 @@ def _of_replica(download: ReplicaDownload, pinned: PrewarmStatus) -> PrewarmStat
     live = {"bytes_per_second": report.bytes_per_second, "eta_seconds": report.eta_seconds}
     texts = {"current_file": report.current_file or None, "message": report.message or None}
     return status.model_copy(update={**live, **texts})
-
-
-def _remarks(last_exit: Report | None, before: PrewarmStatus | None) -> str | None:
-    """The message of a download that has succeeded, if it says more than that, as of files left out."""
-    messages = (each.message or "" for each in (last_exit, before) if each is not None)
-    return next((message for message in messages if message.startswith(_SUCCESS_WITH_REMARKS)), None)
 
 
 def _fields_of(report: Report | None) -> dict[str, Any]:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api.conditions import Phase, WaitCause
-from noctaya_api.v1alpha1.llmservice_status import TurnState
+from noctaya_api.v1alpha1.llmservice_status import StartWait, TurnState
 from noctaya_core.scaling.keep_warm import warm_stay
 from noctaya_core.turns import Obstacle
 from noctaya_core.turns.messages import HOPELESS
@@ -16,10 +16,6 @@ from noctaya_operator.facts.pod_wait import is_passing
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.plan.turns import TurnOrders
 
-MISSED_TURN: Final = "other services had their turns for as long as requests waited"
-"""The message of an activation that has `missed_turn`."""
-_MISSED_TURNS: Final = (MISSED_TURN, "other services had the accelerators for as long as requests waited")
-"""That message, and its wording in a status that an earlier release has written."""
 OWN_OBSTACLES: Final = frozenset({Obstacle.TOO_FEW, Obstacle.UNPLACED, Obstacle.BACKOFF})
 """Reasons of a wait that don't pass when other services finish."""
 AUTOSCALER_TIME: Final = 12.0
@@ -52,14 +48,14 @@ def is_queued(orders: TurnOrders) -> bool:
 def missed_turn(facts: FrontendFacts, turns: TurnOrders) -> bool:
     """Whether the service has left the queue behind other services without a place for its replica.
 
-    The replica is asked for until KEDA's cooldown ends, so the activation's message remembers this.
+    The replica is asked for until KEDA's cooldown ends, so the activation's record remembers this.
     """
     turn, record = facts.status.turn, facts.status.last_activation
     if turns.wait is not None or node_of(facts.backend_pods) or is_passing(facts.pod_wait):
         return False
     if turn is not None:
         return turn.state is TurnState.WAITING and turn.reason not in OWN_OBSTACLES
-    return record is not None and record.ended is None and record.message in _MISSED_TURNS
+    return record is not None and record.ended is None and record.waits_for is StartWait.TURN
 
 
 def warm_limit(facts: FrontendFacts) -> str:

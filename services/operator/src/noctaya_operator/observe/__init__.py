@@ -1,1 +1,1 @@
-"""Reads the cluster: caches, pollers, and the snapshot that a pass starts from."""
+"""Reads the cluster: caches, pollers, and the facts of a pass. It decides nothing."""

@@ -46,6 +46,7 @@ from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.read_cache import Rechecks
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.observe.update_fits import UpdateFits
+from noctaya_operator.older_words import with_newer_fields
 from noctaya_operator.ownership import service_of_weights
 from noctaya_operator.plan.download import JobState, Report, job_state
 from noctaya_operator.plan.error import StepFailed
@@ -96,7 +97,7 @@ class Observer:
         key = key_of(service)
         caches = self.caches
         named = ObjectNames(service=key.name, namespace=key.namespace)
-        status = stored_status(LLMServiceStatus, service)
+        status = with_newer_fields(stored_status(LLMServiceStatus, service))
         objects = {ref: obj for ref in named.all() if (obj := self.live.cached(ref)) is not None}
         scaler_answers = any(
             endpoints["readyEndpoints"]

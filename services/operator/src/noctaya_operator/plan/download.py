@@ -18,6 +18,7 @@ from pydantic.alias_generators import to_camel
 
 from noctaya_operator.kube.objects import Object, condition_holds, condition_of, deleting, time_of
 from noctaya_operator.kube.pods import INIT, MAIN, container_statuses, state_of
+from noctaya_operator.older_words import remark_in
 
 TEXT_LIMIT: Final = 512
 """Characters of a text that are passed on."""
@@ -33,7 +34,7 @@ REVISION_GONE: Final = "RevisionGone"
 _UNANSWERED: Final = re.compile(r'(Get|Head|Post) "https://(?P<host>[\w.-]{1,253})[^"]*": (?!dial tcp)')
 """Go's error for a request without an answer. Only a direct connection fails with a bare `dial tcp`."""
 _COUNTS: Final = ("bytes_done", "bytes_total", "bytes_per_second", "eta_seconds", "attempt", "code")
-_TEXTS: Final = ("current_file", "message", "reason", "revision", "digest", "findings")
+_TEXTS: Final = ("current_file", "message", "reason", "revision", "digest", "findings", "remark")
 _JSON_NAMES: Final = {field: to_camel(field) for field in (*_COUNTS, *_TEXTS)}
 
 
@@ -111,6 +112,7 @@ class Report:
     revision: str = ""
     digest: str = ""
     findings: str = ""
+    remark: str = ""
 
     @property
     def failure(self) -> bool:
@@ -128,6 +130,7 @@ def parse_report(text: object) -> Report | None:
         return None
     found: dict[str, Any] = {field: _count(values.get(_JSON_NAMES[field])) for field in _COUNTS}
     found |= {field: _text(values.get(_JSON_NAMES[field])) for field in _TEXTS}
+    found["remark"] = found["remark"] or remark_in(found["message"])
     return Report(**found)
 
 

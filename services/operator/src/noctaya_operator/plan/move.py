@@ -1,4 +1,4 @@
-"""Which gateway serves a service: its own, an LLMGateway, or both during a move. See `decide.move`."""
+"""Which gateway serves a service: its own, an LLMGateway, or both during a move. See `intent.move`."""
 
 from __future__ import annotations
 

@@ -72,12 +72,12 @@ class ServicePlan(FrontendPlan):
     serving: EnginePlan
     cache: Cache | None
     consent: Consent
-    """As the spec gives it; `decide.consent` adds what the cluster shows."""
+    """As the spec gives it; `intent.consent` adds what the cluster shows."""
     prewarm: Prewarm | None
     node: str
     """Node whose directory holds the weights; empty when they can be had everywhere, or are nowhere yet."""
     download_site: DownloadSite | None = None
-    """Set by the observer, which knows the nodes. None leaves the download to the runtime's placement."""
+    """Set by the decision, which knows the nodes. None leaves the download to the runtime's placement."""
     avoided_node: str = ""
     """Set by a repair: the node on which the engine has failed to start."""
     adapters: AdapterPlan | None = None

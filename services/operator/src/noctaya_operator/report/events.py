@@ -29,10 +29,9 @@ from noctaya_api.v1alpha1.llmservice_status import (
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_api.v1alpha1.llmservice_variants import VariantState
 
-from noctaya_operator.cluster.conditions import failure_of
+from noctaya_operator.cluster.conditions import failure_of, open_failure
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.judge.activation_record import finished_activations
-from noctaya_operator.report.status import open_failure
 
 _WARNED_OF = frozenset({*map(str, ObservationReason), str(StepReason.PREWARM_FAILED)})
 

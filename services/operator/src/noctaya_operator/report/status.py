@@ -12,7 +12,6 @@ from typing import Any, Final, NamedTuple
 
 from noctaya_api import names
 from noctaya_api.conditions import (
-    ConditionStatus,
     ConditionType,
     FallbackReason,
     KeepReason,
@@ -35,7 +34,6 @@ from noctaya_api.v1alpha1.llmservice_status import (
 from noctaya_operator.cluster.conditions import (
     Verdict,
     failure_of,
-    find_condition,
     set_conditions,
     stored_status,
     with_stalled,
@@ -44,7 +42,7 @@ from noctaya_operator.cluster.symptoms import BackendState
 from noctaya_operator.decide.outcome import Outcome
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.judge.activation_record import recent
-from noctaya_operator.judge.admission import PodRefusal, shows_pod_refusal
+from noctaya_operator.judge.admission import PodRefusal
 from noctaya_operator.judge.failed_start import in_force
 from noctaya_operator.judge.prewarm import prewarm_failure, with_progress
 from noctaya_operator.judge.protection import protection, unreadable_keys
@@ -60,7 +58,6 @@ from noctaya_operator.report.last_failure import last_failure
 from noctaya_operator.report.turns import turn_status
 from noctaya_operator.watched import Membership
 
-RETRYING: Final = "the download failed and is being tried again"
 _OF_REQUESTS: Final = {ObservationReason.REQUESTS_FAILING, ObservationReason.STREAM_SILENT}
 _NO_WAKE: Final = {Reason.SCALER_NOT_READY, Reason.SCALED_OBJECT_NOT_READY, Reason.SCALED_OBJECT_PAUSED}
 """Reasons of AutoscalingReady for which a request would start no replica."""
@@ -77,6 +74,7 @@ class _Trouble(NamedTuple):
     degraded: Verdict
     ready: Verdict | None = None
     """The condition Ready, if the phase doesn't show this trouble."""
+    refused_pod: str | None = None
     stops: bool = False
     """Whether it makes any phase Degraded."""
 
@@ -91,7 +89,8 @@ def _troubles(facts: Facts, outcome: Outcome, phase: Phase) -> Iterator[_Trouble
     if refusal := _shown_refusal(outcome):
         stops = refusal.blocks and not outcome.backend.ready
         degraded = Verdict(True, refusal.reason, refusal.message)
-        yield _Trouble(degraded, ready=degraded._replace(holds=False) if stops else None, stops=stops)
+        ready = degraded._replace(holds=False) if stops else None
+        yield _Trouble(degraded, ready=ready, refused_pod=refusal.part, stops=stops)
 
     if outcome.finding.hard:
         # A Pod, its Deployment, its node or the gateways show a failure.
@@ -128,12 +127,12 @@ def succeeded(facts: Facts, outcome: Outcome) -> LLMServiceStatus:
     notes = "; ".join((outcome.autoscaling.message, *outcome.notes))
     verdicts = {
         ConditionType.READY: not_ready or _usual_ready(usual, facts.plan, outcome),
-        ConditionType.DEGRADED: troubles[0].degraded if troubles else _not_degraded(usual, outcome, before),
+        ConditionType.DEGRADED: troubles[0].degraded if troubles else _not_degraded(usual, outcome),
         ConditionType.AUTOSCALING_READY: outcome.autoscaling._replace(message=notes),
     }
 
     conditions = before.conditions
-    if _shown_refusal(outcome) is None and shows_pod_refusal(before):
+    if _shown_refusal(outcome) is None and before.refused_pod:
         # Another failure gets its minute for a repair, however long the refusal has shown.
         conditions = set_conditions(service, conditions, {ConditionType.DEGRADED: None}, facts.now)
     if failed is not None and failed.superseded and failed != before.failed_start:
@@ -145,6 +144,7 @@ def succeeded(facts: Facts, outcome: Outcome) -> LLMServiceStatus:
         resolved_runtime=facts.plan.runtime.name,
         endpoint_url=names.endpoint_url(facts.names.service, facts.names.namespace),
         conditions=set_conditions(service, conditions, verdicts, facts.now),
+        refused_pod=troubles[0].refused_pod if troubles else None,
         failed_start=failed,
         repair=outcome.orders.repair,
         model=_model(before, facts.plan, outcome),
@@ -221,14 +221,6 @@ def unforeseen(service: Object, error: Exception, *, now: datetime) -> LLMServic
     return _amended(service, verdicts, now, phase=phase)
 
 
-def open_failure(status: LLMServiceStatus) -> str | None:
-    """The reason of a failure that the service has not recovered from. A retry is not yet a recovery."""
-    degraded = find_condition(status.conditions, ConditionType.DEGRADED)
-    if degraded is not None and degraded.status is ConditionStatus.TRUE:
-        return degraded.reason
-    return StepReason.PREWARM_FAILED if degraded is not None and degraded.message == RETRYING else None
-
-
 def _stalling(status: LLMServiceStatus, outcome: Outcome) -> Verdict | None:
     """The failure that makes the service Stalled if it lasts. Failed requests fail no installation."""
     failure = failure_of(status)
@@ -250,7 +242,8 @@ def _amended(
     """The stored status, Degraded unless `fields` has another phase."""
     before = stored_status(LLMServiceStatus, service)
     conditions = set_conditions(service, before.conditions, verdicts, now)
-    return before.model_copy(update={"phase": Phase.DEGRADED, "conditions": conditions, **fields})
+    changes = {"phase": Phase.DEGRADED, "conditions": conditions, "refused_pod": None}
+    return before.model_copy(update=changes | fields)
 
 
 def _model(before: LLMServiceStatus, plan: ServicePlan, outcome: Outcome) -> ModelStatus | None:
@@ -381,26 +374,21 @@ def _available(count: int) -> Verdict:
     return Verdict(True, Reason.AVAILABLE, f"{_replicas_are(count)} ready")
 
 
-def _retries_download(outcome: Outcome, before: LLMServiceStatus) -> bool:
-    is_downloading = outcome.prewarm is not None and outcome.job is not JobState.COMPLETE
-    return is_downloading and open_failure(before) == StepReason.PREWARM_FAILED
-
-
 def _lasting_download_failure(facts: Facts, outcome: Outcome) -> Condition | None:
     """Keep showing a download's failure until a try receives data, or its owner has asked for that try."""
-    if not _retries_download(outcome, facts.status):
+    if outcome.prewarm is None or not outcome.prewarm.retry:
         return None
     before = facts.status.prewarm
     # The pass in which the operator deletes a failed Job already reports the next one as pending.
     is_deleted_by_owner = facts.job is None and before is not None and before.state is PrewarmState.FAILED
     is_edited = facts.status.observed_generation != generation_of(facts.service)
-    receives_data = outcome.prewarm is not None and bool(outcome.prewarm.bytes_done)
+    receives_data = bool(outcome.prewarm.bytes_done)
     return None if is_deleted_by_owner or is_edited or receives_data else failure_of(facts.status)
 
 
-def _not_degraded(phase: Phase, outcome: Outcome, before: LLMServiceStatus) -> Verdict:
-    if _retries_download(outcome, before):
-        return Verdict(False, Reason.PROGRESSING, RETRYING)
+def _not_degraded(phase: Phase, outcome: Outcome) -> Verdict:
+    if outcome.prewarm and outcome.prewarm.retry:
+        return Verdict(False, Reason.PROGRESSING, "the download failed and is being tried again")
     if phase is Phase.SCALED_TO_ZERO:
         return Verdict(False, Reason.INACTIVE, "no replica is running")
     if phase in {Phase.READY, Phase.STANDBY}:

@@ -8,7 +8,7 @@ from typing import Final
 from noctaya_api.conditions import ConditionType, KeepReason, ObservationReason, Phase, Reason, StepReason
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, UpdateStatus
-from noctaya_core.update.states import WENT_BACK
+from noctaya_core.update.states import WENT_BACK, with_outcome
 
 from noctaya_operator.cluster.conditions import Verdict, failure_of, set_conditions, stored_status
 from noctaya_operator.kube.objects import Object
@@ -21,7 +21,8 @@ def with_update(
     status: LLMServiceStatus, update: UpdateStatus | None, service: Object, now: datetime
 ) -> LLMServiceStatus:
     """Add `status.update`, and make the service Degraded and Stalled if the update has failed."""
-    update = update and _with_outcome(update, status)
+    if update is not None and update.state is UpdateState.ROLLED_BACK:
+        update = _as_clients_fare(update, status)
     status = status.model_copy(update={"update": update})
     status = _with_reconciling(status, service, now)
     if update is None or update.reason is None:
@@ -34,6 +35,7 @@ def with_update(
     # If the last good revision fails too, that is the more urgent news.
     if failure_of(status) is None or update.state is UpdateState.FAILED:
         verdicts = {ConditionType.DEGRADED: verdict, **verdicts}
+        status = status.model_copy(update={"refused_pod": None})
     stored = [each for each in stored_status(LLMServiceStatus, service).conditions if each.type in verdicts]
     conditions = (*status.conditions, *set_conditions(service, stored, verdicts, now))
     return status.model_copy(update={"conditions": list({each.type: each for each in conditions}.values())})
@@ -47,14 +49,12 @@ def rolled_back(update: UpdateStatus, service: Object, now: datetime) -> LLMServ
     return with_update(cleared, update, service, now)
 
 
-def _with_outcome(update: UpdateStatus, status: LLMServiceStatus) -> UpdateStatus:
+def _as_clients_fare(update: UpdateStatus, status: LLMServiceStatus) -> UpdateStatus:
     """Say that the previous revision answers only as long as it can."""
     failure = failure_of(status)
     has_own_failure = failure is not None and failure.reason in _OWN_FAILURES
-    message = update.message.replace(_FAILS_TOO, WENT_BACK)
-    if has_own_failure and status.phase is Phase.DEGRADED:
-        message = message.replace(WENT_BACK, _FAILS_TOO)
-    return update.model_copy(update={"message": message})
+    fails_too = has_own_failure and status.phase is Phase.DEGRADED
+    return with_outcome(update, _FAILS_TOO if fails_too else WENT_BACK)
 
 
 def _with_reconciling(status: LLMServiceStatus, service: Object, now: datetime) -> LLMServiceStatus:

@@ -38,6 +38,8 @@ class Run:
         """The message of a run that ends well."""
         self.notes: tuple[str, ...] = ()
         """What the user should know besides, such as the files that were left out."""
+        self.has_left_out = False
+        """Whether the agent has chosen to leave further copies of the weights out."""
         self.findings: list[str] = []
         """What `check` has found, in words for the operator."""
         self.adapters = ""

@@ -9,6 +9,8 @@ import logging
 from pathlib import Path
 from typing import Final
 
+from noctaya_api import names
+
 from noctaya_prewarm.errors import PrewarmError
 from noctaya_prewarm.process.run import Run
 
@@ -25,6 +27,8 @@ def describe(run: Run, error: PrewarmError | None) -> dict[str, object]:
     content["message"] = "; ".join((run.outcome, *run.notes)) if error is None else str(error)
     content["code"] = 0 if error is None else error.code
     content["reason"] = "Done" if error is None else error.reason
+    if run.notes and error is None:
+        content["remark"] = names.REMARK_LEFT_OUT if run.has_left_out else names.REMARK_NOTE
     if run.revision:
         content["revision"] = run.revision
     if run.digest:

@@ -333,6 +333,7 @@ class _Job:
     def _report(self, supply: Supply) -> None:
         choice, listing = supply.choice, supply.choice.listing
         self._run.notes = choice.notes
+        self._run.has_left_out = choice.automatic and bool(choice.left_out)
         for note in choice.notes:
             logger.warning("%s", note)
         self._run.revision = listing.revision
