@@ -5,6 +5,7 @@ import os
 import secrets
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -79,8 +80,8 @@ def test_a_build_gets_its_secrets_and_leaves_them_in_no_file(
         assert holders.split() == [f"{user.home}/.netrc"]
 
 
-@pytest.fixture
-def user(podman: Path) -> Iterator[RootlessUser]:
+@contextmanager
+def user_with_checkout(podman: Path) -> Iterator[RootlessUser]:
     """A user with a copy of this checkout in `noctaya`, and with empty caches."""
     with rootless_user(podman) as user:
         files = run(*GIT, "ls-files", "--cached", "--others", "--exclude-standard")
@@ -88,8 +89,8 @@ def user(podman: Path) -> Iterator[RootlessUser]:
         yield user
 
 
-@pytest.fixture
-def k3s(user: RootlessUser) -> Iterator[Containerd]:
+@contextmanager
+def k3s_for(user: RootlessUser) -> Iterator[Containerd]:
     """A real containerd, to which scripts lead the user in place of kubectl, sudo and k3s."""
     with running_containerd() as folder:
         socket = folder / "socket"
@@ -109,22 +110,25 @@ def k3s(user: RootlessUser) -> Iterator[Containerd]:
 
 
 @pytest.mark.release
+@pytest.mark.timeout(3600)
 def test_the_command_of_the_gpu_page_loads_the_images_and_all_others_build_too(
-    user: RootlessUser, k3s: Containerd, tmp_path: Path
+    podman: Path, tmp_path: Path
 ) -> None:
     examples = [example for block in fences("docs/guides/gpu-machine.md") for example in examples_in(block)]
     (command,) = (example.command for example in examples if example.command.startswith("./dev images"))
-    user.run(f"cd noctaya && {command}")
-    assert set(k3s.pinned()) == {IMAGES[name].reference for name in OURS}
+    # Not fixtures, because deleting the layers can take longer than a teardown may.
+    with user_with_checkout(podman) as user, k3s_for(user) as k3s:
+        user.run(f"cd noctaya && {command}")
+        assert set(k3s.pinned()) == {IMAGES[name].reference for name in OURS}
 
-    with running_registry(tmp_path) as registry:
-        printed = user.run(f"cd noctaya && ./dev images push {registry}/team")
-    for name in OURS:
-        assert Destination.parse(f"{registry}/team").image(name) in printed
+        with running_registry(tmp_path) as registry:
+            printed = user.run(f"cd noctaya && ./dev images push {registry}/team")
+        for name in OURS:
+            assert Destination.parse(f"{registry}/team").image(name) in printed
 
-    user.run("noctaya/.venv/bin/python -m noctaya_engine build")
-    for image in IMAGES.values():
-        user.run(f"podman image exists {image.reference}")
-    for name in OURS:
-        usage = user.run(f"podman run --rm --pull=never --network=none {IMAGES[name].reference} --help")
-        assert "noctaya" in usage
+        user.run("noctaya/.venv/bin/python -m noctaya_engine build")
+        for image in IMAGES.values():
+            user.run(f"podman image exists {image.reference}")
+        for name in OURS:
+            usage = user.run(f"podman run --rm --pull=never --network=none {IMAGES[name].reference} --help")
+            assert "noctaya" in usage
