@@ -27,7 +27,9 @@ def write_released_command(home: Path, commit: str) -> Path:
     return script
 
 
-@pytest.mark.parametrize("commit", ["7b2340cf", "dd57bbe9"])
+@pytest.mark.parametrize(
+    "commit", [pytest.param("7b2340cf", marks=pytest.mark.release), "dd57bbe9", "1cb7b655"]
+)
 def test_a_run_finds_and_restores_the_stored_conversation(tmp_path: Path, commit: str) -> None:
     # With -m, the files get the present time. They would otherwise have expired.
     subprocess.run(["tar", "-xmf", STORED / commit / "conversations.tar.xz", "-C", tmp_path], check=True)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import json
+import zlib
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import pytest
 import yaml
+from noctaya_api.names import ANNOTATION_REPAIR
 from noctaya_apiserver import ControlPlane
 from noctaya_apiserver.follower import Follower
 from noctaya_apiserver.keda_stand_in import scale
@@ -25,6 +29,7 @@ STORED_FALLBACK = STORED.parent / "b89481d3/gateway.yaml"
 STORED_REPLICAS = STORED.parent / "3134a243/gateway.yaml"
 STORED_LABELS = STORED.parent / "7b2340cf/gateway.yaml"
 STORED_UPDATES = STORED.parent / "dd57bbe9/gateway.yaml"
+STORED_VARIANTS = STORED.parent / "1cb7b655/gateway.yaml"
 APPLIED = {"Service", "PodDisruptionBudget", "ScaledObject", "NetworkPolicy"}
 """What the operator keeps by server-side apply; the rest it creates."""
 SINCE = "2026-01-01T00:00:00Z"
@@ -93,6 +98,7 @@ def restore_gateway(world: World, file: Path = STORED_GATEWAY) -> list[Object]:
     for obj in sorted(stored, key=lambda obj: (obj["kind"] == "ConfigMap", _belongs_to_deployment(obj))):
         kind, metadata, status = obj["kind"], obj["metadata"], obj.pop("status", None)
         metadata["namespace"] = world.namespace
+        repair = metadata.get("annotations", {}).pop(ANNOTATION_REPAIR, None)
         for owner in metadata.get("ownerReferences", ()):
             owner["uid"] = uids[owner["kind"], owner["name"]]
         if kind == "Service" and obj["spec"]["clusterIP"] != "None":
@@ -111,6 +117,9 @@ def restore_gateway(world: World, file: Path = STORED_GATEWAY) -> list[Object]:
             made.append(world.api.apply(obj, manager="noctaya-operator"))
         else:
             made.append(world.api.create(obj, fieldManager="noctaya-operator"))
+        if repair:  # the operator patches it in, so that its next apply doesn't remove it
+            patch = {"metadata": {"annotations": {ANNOTATION_REPAIR: repair}}}
+            world.api.merge(path_of(obj), patch, manager="noctaya-operator")
         uids[kind, metadata["name"]] = made[-1]["metadata"]["uid"]
         if kind in {"LLMGateway", "LLMService"}:
             created[metadata["name"]] = made[-1]["metadata"]["creationTimestamp"]
@@ -223,7 +232,7 @@ def _owner_annotation(obj: Object) -> str | None:
     [
         (STORED_FALLBACK, ["chat"]),
         (STORED_REPLICAS, ["chat", "code", "plain-vllm", "plain-llama"]),
-        (STORED_LABELS, ["chat", "code"]),
+        pytest.param(STORED_LABELS, ["chat", "code"], marks=pytest.mark.release),
     ],
     ids=["a remote model", "replicas", "commonMetadata"],
 )
@@ -324,3 +333,38 @@ def test_updates_are_taken_over_without_a_restart_and_keep_their_last_good_revis
 
     until(lambda: engine()["image"] == good["image"], what="the last good image")
     assert "--enforce-eager" not in engine()["args"]
+
+
+def name_the_new_claim(world: World) -> None:
+    """Put the restored PVC's id into the record of the adapters, hashed as 0.11.0 hashes it."""
+    uid = world.await_object("v1/persistentvolumeclaims", "chat-cache")["metadata"]["uid"]
+    config_map = world.await_object("v1/configmaps", "chat-adapters")
+    record = json.loads(zlib.decompress(base64.b64decode(config_map["data"]["record"])))
+    (base,) = record["bases"].values()
+    base["volume"] = hashlib.sha256(json.dumps([uid, "", None]).encode()).hexdigest()[:10]
+    packed = base64.b64encode(zlib.compress(json.dumps(record).encode())).decode()
+    world.api.merge(path_of(config_map), {"data": {"record": packed}}, manager="noctaya-operator")
+
+
+def test_adapters_files_and_a_repair_are_taken_over_without_a_restart_or_a_download(
+    bench: World, start_operator: Callable[..., OperatorProcess]
+) -> None:
+    before = restore_gateway(bench, STORED_VARIANTS)
+    name_the_new_claim(bench)
+    stored = {name: bench.status(name) for name in ("chat", "code", "mended")}
+    assert stored["chat"]["variants"][0]["digest"]
+    assert stored["mended"]["repair"]["state"] == "Repaired"
+    start_operator()
+    for name, old in stored.items():
+        bench.change(name, endpoint={"maxQueue": 7})  # the status of this generation comes after a whole pass
+        status = bench.await_phase("Ready", name)
+        assert status["update"]["state"] == "Verified"
+        assert status["update"]["revision"] == old["update"]["revision"]
+        assert status.get("variants") == old.get("variants")
+        assert status.get("repair") == old.get("repair")
+    assert bench.get("batch/v1/jobs", "chat-lora") is None
+    for old in before:
+        new = bench.api.get(path_of(old))
+        assert new["metadata"]["uid"] == old["metadata"]["uid"]
+        if old["kind"] == "Deployment" and old["metadata"]["name"] in stored:
+            assert _but_strategy(new) == _but_strategy(old)

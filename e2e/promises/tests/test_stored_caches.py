@@ -5,15 +5,18 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import subprocess
 import sys
 import tarfile
 from pathlib import Path
 
 import pytest
+from noctaya_api.messages.adapters import ENV_ORDER, AdapterReport
 from noctaya_model_hub import Hub, running_hub
 
 CACHE = Path(__file__).parents[1] / "stored/cache.tar.xz"
 REPLICA_CACHE = CACHE.parent / "3134a243/replica-cache.tar.xz"
+ADAPTERS = CACHE.parent / "1cb7b655/adapters.tar.xz"
 AGENT = Path(sys.executable).with_name("noctaya-prewarm")
 FILES = {
     "config.json": b'{"model_type": "test"}\n',
@@ -76,3 +79,17 @@ async def test_an_interrupted_download_goes_on_where_it_was(models: Path) -> Non
     assert_whole(models / "hf-fedcba9876543210")
     sent = sum(request.sent for request in hub.requests.of("cdn"))
     assert sent == len(FILES["model.safetensors"]) - HERE_ALREADY
+
+
+def test_an_adapter_is_used_without_asking_its_hub(tmp_path: Path) -> None:
+    subprocess.run(["tar", "-xf", ADAPTERS, "-C", tmp_path], check=True)
+    wanted = {"name": "sql", "source": {"uri": "hf://org/sql-lora"}, "digest": "eb6f304526ed"}
+    environment = {
+        ENV_ORDER: json.dumps({"engine": "vllm", "baseName": "served", "adapters": [wanted]}),
+        "NOCTAYA_PREWARM_LISTEN_ADDR": "127.0.0.1:0",
+        "NOCTAYA_PREWARM_TERMINATION_LOG": str(tmp_path / "termination"),
+    }
+    options = [f"--root={tmp_path}/adapters", f"--report={tmp_path}/report", "--offline"]
+    subprocess.run([AGENT, "adapters", *options], env=environment, check=True)
+    (result,) = AdapterReport.read((tmp_path / "report").read_text()).results
+    assert (result.folder, result.cause) == ("sql-eb6f304526ed", None)

@@ -19,6 +19,7 @@ WITH_FALLBACK = STORED.parent / "b89481d3/gateway.yaml"
 WITH_REPLICAS = STORED.parent / "3134a243/gateway.yaml"
 WITH_LABELS = STORED.parent / "7b2340cf/gateway.yaml"
 WITH_UPDATES = STORED.parent / "dd57bbe9/gateway.yaml"
+WITH_VARIANTS = STORED.parent / "1cb7b655/gateway.yaml"
 SHARED_KEY = "sk-shared-0123456789abcdef0123456789"
 OWN_KEY = "sk-own-0123456789abcdef0123456789abc"
 
@@ -132,3 +133,14 @@ def test_each_model_answers_and_has_its_stored_concurrency(
         listed = gateway.get("/noctaya/services", headers={"authorization": f"Bearer {key}"}).json()
     rooms = {each["name"]: each.get("room") for each in listed["services"]}
     assert rooms.items() >= expected.items()
+
+
+def test_variants_keep_their_parameters_and_a_key_its_limit(tmp_path: Path) -> None:
+    _, limited = re.findall(r"sk-\w+", WITH_VARIANTS.with_name("keys.txt").read_text())
+    with ExitStack() as stack:
+        mount(tmp_path, WITH_VARIANTS.read_text(), serve_stub(stack, tmp_path))
+        gateway = serve_gateway(stack, tmp_path)
+        assert ask(gateway, "fast", limited).json()["usage"]["completion_tokens"] == 1
+        assert ask(gateway, "chat", limited).status_code == 404
+        listed = gateway.get("/v1/models", headers={"authorization": f"Bearer {limited}"}).json()["data"]
+    assert {each["id"] for each in listed} == {"sql", "fast"}

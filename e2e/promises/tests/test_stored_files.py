@@ -22,8 +22,11 @@ from noctaya_cli.models.settings.selector import labels_of
 from noctaya_kit import Child, free_ports, until
 from noctaya_kit.child import start_server
 from noctaya_promises.servers import serve_provider
+from noctaya_service.keys.key_file import key_on
 from noctaya_service.usage.database import BUSY_WAITS, RowKey
 from noctaya_service.usage.writer import Batch, write_batch
+from noctaya_small_models.adapters import write_gguf_adapter
+from noctaya_small_models.random_models import write_shallow_model
 from typer.testing import CliRunner
 
 STORED = Path(__file__).parents[1] / "stored/a277aef9"
@@ -31,15 +34,20 @@ WITH_FALLBACK = STORED.with_name("b89481d3")
 WITH_REPLICAS = STORED.with_name("3134a243")
 WITH_LABELS = STORED.with_name("7b2340cf")
 WITH_UPDATES = STORED.with_name("dd57bbe9")
+WITH_VARIANTS = STORED.with_name("1cb7b655")
 KEYS = [
     {"name": "laptop", "rpm": None, "tpm": None, "concurrent": None, "admin": False},
     {"name": "batch", "rpm": 60, "tpm": 20000, "concurrent": 4, "admin": False},
     {"name": "ops", "rpm": 0, "tpm": None, "concurrent": None, "admin": True},
     {"name": "key-4", "rpm": None, "tpm": None, "concurrent": None, "admin": False},
 ]
+WEIGHTS = "gguf/My Coder-Q4_K_M.gguf"
 GGUF = b"GGUF\x03\0\0\0" + bytes(16)
 LLAMA_SERVER = f"""#!/bin/sh
 [ -z "$PORT" ] || exec "{sys.executable}" -m noctaya_model_stub --host 127.0.0.1 --port "$PORT"
+"""
+WITH_ADAPTERS = f"""#!/bin/sh
+[ -z "$PORT" ] || STUB_FAMILY=llamacpp exec "{sys.executable}" -m noctaya_model_stub "$@"
 """
 
 
@@ -86,6 +94,8 @@ def stored_form(settings: GivenSettings) -> dict[str, Any]:
         values[name] = parse_duration(values[name] or "0s")
     if "node_selector" in values:
         values["node_selector"] = labels_of(settings.node_selector)
+    for name in values.keys() & {"engine_args", "variants"}:
+        values[name] = json.loads(json.dumps(values[name]))  # tuples become lists
     always = {"args": list(settings.engine_args), "env": settings.env, "priority": settings.priority}
     return dict.fromkeys(FILE_SETTINGS) | values | always | {"context": values.get("context_length")}
 
@@ -140,6 +150,8 @@ def assert_as_stored(path: Path) -> None:
         (WITH_LABELS, "deployed-models.yaml", ".config/noctaya/keys.txt"),
         (WITH_UPDATES, "models.yaml", ".config/noctaya/keys.txt"),
         (WITH_UPDATES, "deployed-models.yaml", ".config/noctaya/keys.txt"),
+        (WITH_VARIANTS, "models.yaml", ".config/noctaya/keys.txt"),
+        (WITH_VARIANTS, "deployed-models.yaml", ".config/noctaya/keys.txt"),
     ],
 )
 def test_a_models_file_means_what_it_meant(folder: Path, name: str, keys: str) -> None:
@@ -156,6 +168,7 @@ def test_a_models_file_means_what_it_meant(folder: Path, name: str, keys: str) -
         (WITH_REPLICAS, "models.yaml"),
         (WITH_LABELS, "models.yaml"),
         (WITH_UPDATES, "models.yaml"),
+        (WITH_VARIANTS, "models.yaml"),
     ],
 )
 def test_adding_and_removing_a_model_changes_no_other_line(folder: Path, name: str) -> None:
@@ -182,7 +195,9 @@ def test_keys_keep_their_names_and_limits_while_others_are_added_and_revoked(fol
     assert_as_stored(folder / "models.yaml")
 
 
-@pytest.mark.parametrize("release", [STORED, WITH_FALLBACK, WITH_REPLICAS, WITH_LABELS, WITH_UPDATES])
+@pytest.mark.parametrize(
+    "release", [STORED, WITH_FALLBACK, WITH_REPLICAS, WITH_LABELS, WITH_UPDATES, WITH_VARIANTS]
+)
 def test_usage_has_the_numbers_that_the_release_reported(release: Path) -> None:
     """`usage.json` is what the release's `noctaya usage --since 2026-01-01 -o json` printed."""
     printed = json.loads((release / "usage.json").read_text())
@@ -203,10 +218,11 @@ def test_new_waits_at_a_busy_model_can_be_read_apart_from_the_stored_waits(relea
 
 
 @contextmanager
-def running(folder: Path) -> Iterator[Callable[[str], httpx.Response]]:
-    """Run the stored models file. Yields a function that asks the model Coder3.5 with a key."""
-    (weights := Path.home() / "gguf/My Coder-Q4_K_M.gguf").parent.mkdir()
-    weights.write_bytes(GGUF)
+def running(folder: Path) -> Iterator[Callable[..., httpx.Response]]:
+    """Run the stored models file. Yields a function that asks a model with a key."""
+    if not (weights := Path.home() / WEIGHTS).exists():
+        weights.parent.mkdir()
+        weights.write_bytes(GGUF)
     file = folder / "models.yaml"
     file.write_text(file.read_text().replace("/home/user", str(Path.home())))
 
@@ -218,8 +234,8 @@ def running(folder: Path) -> Iterator[Callable[[str], httpx.Response]]:
             argv = [Path(sys.executable).with_name("noctaya"), "run", f"--port={port}", "--host-memory=64Gi"]
             return Child("run", argv, log=folder / "run.log")
 
-        def ask(key: str) -> httpx.Response:
-            body = {"model": "Coder3.5", "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}
+        def ask(key: str, model: str = "Coder3.5") -> httpx.Response:
+            body = {"model": model, "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}
             headers = {"authorization": f"Bearer {key}"} if key else {}
             return client.post("/v1/chat/completions", json=body, headers=headers)
 
@@ -231,7 +247,7 @@ def running(folder: Path) -> Iterator[Callable[[str], httpx.Response]]:
 
 
 def keys_in(folder: Path) -> list[str]:
-    return [line.split()[0] for line in (folder / "keys.txt").read_text().splitlines()]
+    return [key_on(line).decode() for line in (folder / "keys.txt").read_bytes().splitlines()]
 
 
 @pytest.mark.slow
@@ -283,6 +299,7 @@ def test_a_run_has_the_stored_replicas_and_concurrency_and_adds_to_their_usage(f
 
 @pytest.mark.parametrize("release", [WITH_LABELS])
 @pytest.mark.slow
+@pytest.mark.release
 def test_a_run_adds_to_usage_that_has_waits_at_a_busy_model(folder: Path) -> None:
     key, _ = keys_in(folder)
     with running(folder) as ask:
@@ -299,3 +316,20 @@ def test_a_run_starts_the_stored_program_and_adds_to_its_usage(folder: Path) -> 
         until(lambda: ask(key).status_code == 200, within=60, what="the first answer")
     answered = {row["name"]: row["traffic"]["inputTokens"] for row in usage()["keys"]}
     assert answered == {"laptop": 1 + 1, "batch": 1}
+
+
+@pytest.mark.parametrize("release", [WITH_VARIANTS])
+@pytest.mark.slow
+def test_a_limited_key_opens_only_its_variants_and_adds_to_their_usage(folder: Path) -> None:
+    weights = Path.home() / WEIGHTS
+    weights.parent.mkdir()
+    write_shallow_model(weights)
+    write_gguf_adapter(weights.with_name("sql.gguf"), weights)
+    (Path.home() / "llama-server").write_text(WITH_ADAPTERS)
+    _, limited = keys_in(folder)
+    with running(folder) as ask:
+        until(lambda: "adapter.gguf" in ask(limited, "sql").text, within=60, what="the adapter's answer")
+        assert ask(limited).status_code == 404
+    (service,) = usage()["services"]
+    answered = {row["name"]: row["traffic"]["inputTokens"] for row in service["variants"]}
+    assert answered == {"sql": 1 + 1, "fast": 1}

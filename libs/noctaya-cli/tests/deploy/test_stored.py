@@ -19,11 +19,13 @@ from .conftest import Deploy
 from .samples import TOOLS, checkpoint, gguf, gpu_node, node
 from .store import GATEWAYS, NODES, OWN_SERVICES, RUNTIMES, SECRETS, SERVICE, Store
 from .test_pools import CARD, GKE_POOL, GPU, TYPE, node_pool
+from .test_variants import World
 
 STORED = Path(__file__).parents[4] / "e2e/promises/stored/deployed.yaml"
 WITH_REPLICAS = STORED.with_name("3134a243")
 WITH_LABELS = STORED.with_name("7b2340cf")
 WITH_UPDATES = STORED.with_name("dd57bbe9")
+WITH_VARIANTS = STORED.with_name("1cb7b655")
 COLLECTIONS = {
     "InferenceRuntime": RUNTIMES,
     "LLMGateway": GATEWAYS,
@@ -235,3 +237,17 @@ def test_the_same_command_changes_nothing_of_dd57bbe9(api: Store, deploy: Deploy
     done = deploy("--update-policy=Verify", uri=uri)
     assert (done.exit_code, api.writes) == (0, []), done.output
     assert "already deployed" in done.stdout
+
+
+@pytest.mark.usefixtures("both_engines")
+def test_a_file_with_variants_and_a_template_changes_nothing_of_1cb7b655(
+    api: Store, deploy: Deploy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    inspect = World(api).inspect
+    monkeypatch.setattr(
+        lookup, "inspect_model", lambda uri, **given: gguf() if "GGUF" in uri else inspect(uri, **given)
+    )
+    hold_only(api, WITH_VARIANTS / "deployed.yaml")
+    done = deploy("--prune", "--no-wait", uri=str(WITH_VARIANTS / "deployed-models.yaml"))
+    assert (done.exit_code, api.writes) == (0, []), done.output
+    assert "unchanged: chat, code, mended" in done.stdout

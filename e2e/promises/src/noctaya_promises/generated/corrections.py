@@ -1,17 +1,14 @@
 """The wrong results of releases. A model may lose something only where one of them is corrected."""
 
-import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from itertools import combinations
 from typing import Final
 
 from noctaya_promises.generated.losses import Comparison, Kind, Loss
 from noctaya_promises.generated.outcomes import Outcome
-from noctaya_promises.generated.setups import FIRST_CARD, MASK, Entry
 
-_V9: Final = "7b2340cf"
 _V10: Final = "dd57bbe9"
+_V11: Final = "1cb7b655"
 _SIZES: Final = (Kind.CONTEXT, Kind.SLOTS, Kind.CONVERSATIONS)
 
 
@@ -41,29 +38,6 @@ def _could_find_them(comparison: Comparison, loss: Loss) -> bool:
     return before["layout"] == now["layout"] and not is_forgotten
 
 
-def _names_exact_cards(entry: Entry) -> bool:
-    mask = entry.get("env", {}).get(MASK)
-    if mask is not None and ("," not in mask or "checkpoint" in entry["source"]):
-        return True
-    return re.search(r"--device|-mg [1-9]|--tensor-split 1,0", entry.get("args", "")) is not None
-
-
-def _has_exact_cards(comparison: Comparison, _: Loss) -> bool:
-    return any(map(_names_exact_cards, comparison.setup.models.values()))
-
-
-def _keeps_first_card(comparison: Comparison, loss: Loss) -> bool:
-    models = comparison.setup.models
-    before = comparison.before[_V9]
-    names = [name for name in before if FIRST_CARD in models[name].get("args", "")]
-    if any(before[name]["count"] > 1 for name in names):
-        return True
-    if not any(f"{one}+{other}" in before[one]["groups"] for one, other in combinations(names, 2)):
-        return bool(names)
-    now = comparison.now.get(names[0])
-    return now is not None and not now["has_moved"] and "+".join(names) in now["groups"]
-
-
 def _has_more(one: Outcome, other: Outcome) -> bool:
     """Tell whether any model has more context, slots or company in one outcome than in the other."""
     return any(
@@ -82,49 +56,21 @@ def _gets_further_cards(comparison: Comparison, release: str, word: str) -> bool
     )
 
 
-def _uses_listed_cards(comparison: Comparison, loss: Loss) -> bool:
-    before = comparison.before[_V9]
-    now = comparison.now
-    if not _gets_further_cards(comparison, _V9, MASK):
-        return False
-    if loss.kind is Kind.TURNS:
-        return any(set(now[name]["groups"]) - set(before[name]["groups"]) for name in before.keys() & now)
-    return _has_more(now, before)
-
-
 def _is_restored(comparison: Comparison, loss: Loss) -> bool:
     wrong = comparison.before[_V10]
-    return _has_more(comparison.before[_V9], wrong) and _has_more(comparison.now, wrong)
+    return _has_more(comparison.before[_V11], wrong) and _has_more(comparison.now, wrong)
 
 
 CORRECTIONS: Final = (
     Correction(
-        reason="A model that named its card or the CPU was sized and counted on the card that the run chose.",
-        releases=(_V9,),
-        kinds=tuple(Kind),
-        applies=_has_exact_cards,
-    ),
-    Correction(
-        reason="A model with `-sm none -mg 0` was sized for several cards, or left the first without need.",
-        releases=(_V9,),
-        kinds=tuple(Kind),
-        applies=_keeps_first_card,
-    ),
-    Correction(
-        reason="A model was counted on one of the listed cards over which it spread, and got too little.",
-        releases=(_V9,),
-        kinds=(Kind.TURNS, *_SIZES),
-        applies=_uses_listed_cards,
-    ),
-    Correction(
-        reason="Named cards cost models the company, context or slots of 0.9.0, which they now get back.",
+        reason="Named cards cost models the company, context or slots of 0.9.0, which 0.11.0 gave back.",
         releases=(_V10,),
         kinds=_SIZES,
         applies=_is_restored,
     ),
     Correction(
         reason="A model saw fewer cards than its `--tensor-split` has parts, or was counted on fewer.",
-        releases=(_V9, _V10),
+        releases=(_V10,),
         kinds=_SIZES,
         applies=lambda comparison, loss: _gets_further_cards(comparison, loss.release, "--tensor-split"),
     ),

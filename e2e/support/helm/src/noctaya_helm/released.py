@@ -10,7 +10,16 @@ from noctaya_charts.generated import REPOSITORY
 from noctaya_helm.helm import Helm
 
 RELEASED: Final = REPOSITORY / "e2e/control_plane/charts/released"
-_COMMITS: Final = ("70e6642a", "5886975e", "a277aef9", "b89481d3", "3134a243", "7b2340cf", "dd57bbe9")
+_COMMITS: Final = (
+    "70e6642a",
+    "5886975e",
+    "a277aef9",
+    "b89481d3",
+    "3134a243",
+    "7b2340cf",
+    "dd57bbe9",
+    "1cb7b655",
+)
 FOLDERS: Final = (RELEASED, *(RELEASED / commit for commit in _COMMITS))
 """The folders of the archives, oldest first."""
 

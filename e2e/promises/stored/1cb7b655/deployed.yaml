@@ -1,0 +1,164 @@
+# As `noctaya deploy deployed-models.yaml` of commit 1cb7b655 wrote them, for a node with eight A10 cards.
+apiVersion: serving.noctaya.io/v1alpha1
+kind: InferenceRuntime
+metadata:
+  name: vllm-nvidia-a10
+  labels: {app.kubernetes.io/created-by: noctaya-deploy}
+spec:
+  family: vllm
+  vendor: nvidia
+  priority: -1
+  container:
+    image: vllm/vllm-openai:v0.35.0
+    args: ['{{ .Model.Path }}', --served-model-name, '{{ .Service.Name }}', --port, '8000']
+    port: {containerPort: 8000}
+  health:
+    startup:
+      httpGet: {path: /health, port: http}
+      periodSeconds: 1
+      failureThreshold: 1800
+    readiness:
+      httpGet: {path: /health, port: http}
+      timeoutSeconds: 10
+    liveness:
+      httpGet: {path: /health_generate, port: http}
+      timeoutSeconds: 10
+      failureThreshold: 6
+      terminationGracePeriodSeconds: 2
+  lifecycle: {preStopDrain: true}
+  accelerator:
+    resourceName: nvidia.com/gpu
+    nodeSelector: {nvidia.com/gpu.product: NVIDIA-A10}
+---
+apiVersion: serving.noctaya.io/v1alpha1
+kind: InferenceRuntime
+metadata:
+  name: llamacpp-nvidia-a10
+  labels: {app.kubernetes.io/created-by: noctaya-deploy}
+spec:
+  family: llamacpp
+  vendor: nvidia
+  priority: -1
+  container:
+    image: ghcr.io/ggml-org/llama.cpp:server-cuda-v1.0.0-b12359-b1b770d
+    args: [--alias, '{{ .Service.Name }}', --host, 0.0.0.0, --port, '8000', --metrics]
+    env:
+    - {name: LLAMA_ARG_THREADS_HTTP, value: '256'}
+    - {name: LD_LIBRARY_PATH, value: '/usr/local/nvidia/lib:/usr/local/nvidia/lib64:/usr/local/cuda/lib64'}
+    port: {containerPort: 8000}
+  health:
+    startup:
+      httpGet: {path: /health, port: http}
+      periodSeconds: 1
+      failureThreshold: 1800
+    readiness:
+      httpGet: {path: /health, port: http}
+      timeoutSeconds: 10
+    liveness:
+      httpGet: {path: /health, port: http}
+      timeoutSeconds: 10
+      failureThreshold: 6
+      terminationGracePeriodSeconds: 2
+  lifecycle: {preStopDrain: true}
+  accelerator:
+    resourceName: nvidia.com/gpu
+    nodeSelector: {nvidia.com/gpu.product: NVIDIA-A10}
+---
+apiVersion: serving.noctaya.io/v1alpha1
+kind: LLMGateway
+metadata:
+  name: models
+  annotations: {serving.noctaya.io/deployed: '{"aliases": {"org/a": "chat", "org/b-GGUF": "code", "org/c": "mended"}}'}
+  labels: {app.kubernetes.io/created-by: noctaya-deploy}
+  namespace: models
+spec:
+  serviceSelector:
+    matchLabels: {gateway: models}
+  drainTimeout: 5m
+  aliases: {org/a: chat, org/b-GGUF: code, org/c: mended}
+  authentication:
+    secretRef: {name: models-keys, key: keys}
+---
+apiVersion: serving.noctaya.io/v1alpha1
+kind: LLMService
+metadata:
+  name: chat
+  labels: {gateway: models, app.kubernetes.io/created-by: noctaya-deploy}
+  annotations: {serving.noctaya.io/description: '{"engine":"vllm","format":"safetensors","architecture":"SomeForCausalLM","parameterSize":"8.2B","quantization":"BF16","digest":"fc6e85c7a3ff9dcc2960c7d53172f630aa190e1b06f08152ef9644fe0f6042fd","size":17211942912,"memory":24124155904,"deviceMemory":24124155904,"context":28672,"embeddingLength":4096,"capabilities":["completion","tools"],"sourceNames":["org/a"],"sleepAfter":3600,"ignoresClientPriorities":true}',
+    serving.noctaya.io/deployed: '{"request":"9925d919df0cddaf","fields":{"metadata":{"labels":{"gateway":"models"}},"spec":{"model":{"source":{"uri":"hf://org/a"},"task":"generate"},"runtime":{"name":"vllm-nvidia-a10","argsOverride":["--max-model-len","auto","--enable-auto-tool-choice","--tool-call-parser","hermes","--scheduling-policy","priority","--chat-template","/var/run/noctaya/files/chat-451366e3e92f.jinja"],"files":{"chat-451366e3e92f.jinja":"{%
+      for message in messages %}{{ message.content }}{% endfor %}\n"}},"resources":{"accelerators":1,"cpu":"4","memory":"24Gi"},"scaling":{"min":0,"max":1,"activationTimeout":"22m","scaleDownStabilization":"10m","keepWarm":"1h","drainTimeout":"5m"},"cache":{"size":"25Gi","prewarm":true,"replaceStranded":true,"kernels":true},"endpoint":{"stallTimeout":"10m","maxQueue":1024,"isolateEngine":true},"updatePolicy":"Rollback","variants":"80d517dccaa3b232"}},"embeds":false,"options":{"sleep_after":"1h","gateway":"models"},"engine_words":2,"file_gateway":"models","stated":[],"engine_request":"8755d1226f1c8557","pool_scales":false}'}
+  namespace: models
+spec:
+  model:
+    source: {uri: 'hf://org/a'}
+    task: generate
+  runtime:
+    name: vllm-nvidia-a10
+    argsOverride: [--max-model-len, auto, --enable-auto-tool-choice, --tool-call-parser, hermes, --scheduling-policy,
+      priority, --chat-template, /var/run/noctaya/files/chat-451366e3e92f.jinja]
+    files: {chat-451366e3e92f.jinja: '{% for message in messages %}{{ message.content }}{% endfor %}
+
+        '}
+  variants:
+  - name: sql
+    adapter: {uri: 'hf://org/sql-lora'}
+    version: '@aaaaaaaaaaaaaaaa'
+  - name: fast
+    overrides: {max_tokens: 1}
+  resources: {accelerators: 1, cpu: '4', memory: 24Gi}
+  scaling: {min: 0, max: 1, activationTimeout: 22m, scaleDownStabilization: 10m, keepWarm: 1h, drainTimeout: 5m}
+  cache: {size: 25Gi, prewarm: true, replaceStranded: true, kernels: true}
+  endpoint: {stallTimeout: 10m, maxQueue: 1024, isolateEngine: true}
+  updatePolicy: Rollback
+---
+apiVersion: serving.noctaya.io/v1alpha1
+kind: LLMService
+metadata:
+  name: code
+  labels: {gateway: models, app.kubernetes.io/created-by: noctaya-deploy}
+  annotations: {serving.noctaya.io/description: '{"engine":"llamacpp","format":"gguf","architecture":"qwen3","quantization":"Q4_K_M","digest":"2add5fc5bab26db8d5c56a5a9eb151446ed9a39a1b97e9ba28be63fc0800141d","size":5368709120,"memory":12121538560,"deviceMemory":12121538560,"context":40960,"embeddingLength":4096,"capabilities":["completion","tools"],"sourceNames":["org/b-GGUF"],"sleepAfter":3600}',
+    serving.noctaya.io/memory-shortage: 'for lack of spare memory, long requests run one at a time; a shorter context
+      needs less', serving.noctaya.io/deployed: '{"request":"9494dabe3ebf12ce","fields":{"metadata":{"labels":{"gateway":"models"}},"spec":{"model":{"source":{"uri":"hf://org/b-GGUF"},"task":"generate"},"runtime":{"name":"llamacpp-nvidia-a10","argsOverride":["--model","{{
+      .Model.Path }}/model-Q4_K_M.gguf","--ctx-size","40960","--parallel","4","--kv-unified","--slot-prompt-similarity","0.000001","--cache-ram","5760"]},"resources":{"accelerators":1,"cpu":"4","memory":"13Gi"},"scaling":{"min":0,"max":1,"activationTimeout":"20m","scaleDownStabilization":"10m","keepWarm":"1h","drainTimeout":"5m"},"cache":{"size":"6Gi","prewarm":true,"replaceStranded":true},"endpoint":{"stallTimeout":"10m","maxQueue":1024},"updatePolicy":"Rollback"}},"embeds":false,"options":{"sleep_after":"1h","gateway":"models"},"engine_words":0,"file_gateway":"models","stated":[],"engine_request":"22a5eac239fcd082","pool_scales":false}'}
+  namespace: models
+spec:
+  model:
+    source: {uri: 'hf://org/b-GGUF'}
+    task: generate
+  runtime:
+    name: llamacpp-nvidia-a10
+    argsOverride: [--model, '{{ .Model.Path }}/model-Q4_K_M.gguf', --ctx-size, '40960', --parallel, '4', --kv-unified,
+      --slot-prompt-similarity, '0.000001', --cache-ram, '5760']
+  resources: {accelerators: 1, cpu: '4', memory: 13Gi}
+  scaling: {min: 0, max: 1, activationTimeout: 20m, scaleDownStabilization: 10m, keepWarm: 1h, drainTimeout: 5m}
+  cache: {size: 6Gi, prewarm: true, replaceStranded: true}
+  endpoint: {stallTimeout: 10m, maxQueue: 1024}
+  updatePolicy: Rollback
+---
+apiVersion: serving.noctaya.io/v1alpha1
+kind: LLMService
+metadata:
+  name: mended
+  labels: {gateway: models, app.kubernetes.io/created-by: noctaya-deploy}
+  annotations: {serving.noctaya.io/description: '{"engine":"vllm","format":"safetensors","architecture":"SomeForCausalLM","parameterSize":"8.2B","quantization":"BF16","digest":"fc6e85c7a3ff9dcc2960c7d53172f630aa190e1b06f08152ef9644fe0f6042fd","size":16381470720,"memory":24048658432,"deviceMemory":24048658432,"context":33792,"embeddingLength":4096,"capabilities":["completion","tools"],"sourceNames":["org/c"],"sleepAfter":3600,"ignoresClientPriorities":true}',
+    serving.noctaya.io/deployed: '{"request":"684fae8bdfc5b410","fields":{"metadata":{"labels":{"gateway":"models"}},"spec":{"model":{"source":{"uri":"hf://org/c"},"task":"generate"},"runtime":{"name":"vllm-nvidia-a10","argsOverride":["--max-model-len","auto","--enable-auto-tool-choice","--tool-call-parser","hermes","--scheduling-policy","priority"]},"resources":{"accelerators":1,"cpu":"4","memory":"23Gi"},"scaling":{"min":0,"max":1,"activationTimeout":"22m","scaleDownStabilization":"10m","keepWarm":"1h","drainTimeout":"5m"},"cache":{"size":"21Gi","prewarm":true,"replaceStranded":true,"kernels":true},"endpoint":{"stallTimeout":"10m","maxQueue":1024},"updatePolicy":"Rollback"}},"embeds":false,"options":{"sleep_after":"1h","gateway":"models"},"engine_words":0,"file_gateway":"models","stated":[],"engine_request":"86e519e0b3f840f6","pool_scales":false}'}
+  namespace: models
+spec:
+  model:
+    source: {uri: 'hf://org/c'}
+    task: generate
+  runtime:
+    name: vllm-nvidia-a10
+    argsOverride: [--max-model-len, auto, --enable-auto-tool-choice, --tool-call-parser, hermes, --scheduling-policy,
+      priority]
+  resources: {accelerators: 1, cpu: '4', memory: 23Gi}
+  scaling: {min: 0, max: 1, activationTimeout: 22m, scaleDownStabilization: 10m, keepWarm: 1h, drainTimeout: 5m}
+  cache: {size: 21Gi, prewarm: true, replaceStranded: true, kernels: true}
+  endpoint: {stallTimeout: 10m, maxQueue: 1024}
+  updatePolicy: Rollback
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: models-keys, namespace: models}
+data: {keys: c2stMjMxMDc2YWVhMzVkOGY1MDg1NzE2MTAwMTI1M2VlYmVlZGY2N2MyZWI2NDFmODJhIG5hbWU9bGFwdG9wCm5hbWU9YXBwIGtleT1zay1jYWZjZDgwYzhiZjQ1MGRlMGJiNmVjNTY3MTU0YzY0MGE4YWUxODdjYmU4ZGI0NzYgbW9kZWxzPXNxbCxmYXN0IHJwbT02MAo=,
+  keys.deployed: MWUyYWRhODg4NDgzODJjNWFhYmU1M2Q0Y2YyMmI3MjVkZTQwYzI0ZGVkMGM1MzkzYjRiZDI4ZGM5YzZlNTdhMwpjYmJiMDRlMjkyOGQ2MWRhNDI0ZTViYjRjMDhhZThkMjY4ODEwOWZiNDEwNDUxYzc3Y2E0OWI2YWQxOTBiYjUxCg==}
