@@ -193,3 +193,26 @@ async def test_a_requirement_that_cannot_be_checked_is_tried_and_then_rolled_bac
         await world.change(**pod(topologySpreadConstraints=[SPREAD | {"topologyKey": "typo"}]))
         await reaches(world, "RolledBack", within=10 * MINUTE)
         assert (await world.ask()).ok
+
+
+@simulated
+async def test_models_that_fill_all_gpus_and_never_sleep_get_their_runtimes_update():
+    models = ("chat", "code", "tools")
+    async with World([Node("gpu-1", gpus=3)]) as world:
+        for name in models:
+            await world.create(name, updatePolicy="Rollback", scaling=ALWAYS_AWAKE)
+        await world.settle(5 * MINUTE)
+        await world.change_runtime(container={"image": NEW})
+        await world.settle(14 * MINUTE)
+        assert [(await world.ask(name)).image for name in models] == [NEW] * 3
+
+
+@simulated
+async def test_an_update_does_not_give_its_gpu_to_a_model_that_would_keep_it():
+    async with World() as world:
+        for name in ("chat", "code"):
+            await world.create(name, updatePolicy="Rollback", scaling=ALWAYS_AWAKE)
+            await world.settle(2 * MINUTE)
+        await world.change(runtime={"argsOverride": ["--max-num-seqs=4"]})
+        await world.settle(5 * MINUTE)
+        assert (world.update()["state"], world.ready("chat")) == ("RolledBack", [OLD])

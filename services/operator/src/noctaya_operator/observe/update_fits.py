@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
+from datetime import timedelta
+from typing import Final
 
 from noctaya_api.v1alpha1.llmservice_status import PodWait
 
@@ -19,7 +22,7 @@ from noctaya_operator.facts.update_fit import (
 )
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.objects import Object, key_of
+from noctaya_operator.kube.objects import Object, created_at, key_of
 from noctaya_operator.kube.pods import active, finished, node_of
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches, service_of
@@ -27,6 +30,9 @@ from noctaya_operator.observe.nodes import RoomReader
 from noctaya_operator.room.accounts import lacks_room
 from noctaya_operator.room.claims import awaits_claim
 from noctaya_operator.room.pods import is_replica
+
+SAME_EDIT: Final = timedelta(seconds=30)
+"""The Pods that one edit of a runtime brings to its services are created within this time."""
 
 
 class UpdateFits:
@@ -54,7 +60,7 @@ class UpdateFits:
         former = stand_in(good, waiting) if good else None
         replicas = list(filter(is_replica, self._caches.reflectors[PODS].cache))
         placed = [pod for pod in replicas if node_of([pod]) and not finished(pod)]
-        rivals = [pod for pod in replicas if lacks_room(pod) and self._is_rival(pod, service)]
+        rivals = [pod for pod in replicas if lacks_room(pod) and self._is_rival(pod, service, placed)]
         async with self._reading:
             room = await self._room.read(
                 [checkable(pod) for pod in (waiting, former, *rivals) if pod], placed
@@ -71,13 +77,20 @@ class UpdateFits:
             is_modest=is_modest,
         )
 
-    def _is_rival(self, pod: Object, service: ServiceObjects) -> bool:
-        """Tell whether a replica is another service's, and both that one and this one are kept awake."""
+    def _is_rival(self, pod: Object, service: ServiceObjects, placed: Sequence[Object]) -> bool:
+        """Tell whether both services are kept awake, and a waiting Pod's has long lacked a replica for that.
+
+        The Pod of another rollout is no rival, because it frees as much as it takes.
+        """
         key = service_of(pod)
         if key is None or key == key_of(service.service) or not service.plan.min_replicas:
             return False
+        newest = max((created_at(own, service.now) for own in service.engines), default=service.now)
+        if created_at(pod, service.now) > newest - SAME_EDIT:
+            return False
         policy = policy_of(self._caches.get(LLM_SERVICES, key) or {}, service.now)
-        return policy is not None and max(policy.scaling.min, policy.awake) > 0
+        running = sum(service_of(other) == key for other in placed)
+        return policy is not None and running < max(policy.scaling.min, policy.awake)
 
     def _never_yields(self, pod: Object, service: ServiceObjects) -> bool:
         """Tell whether a replica is another service's, and no turn would stop it for this one."""
