@@ -22,3 +22,17 @@ async def test_the_former_weights_stay_only_if_the_new_ones_do_not_load(source, 
         await world.settle(900)
         assert world.cached() == ({former.source, source} if stay else {source})
         assert world.names_of(JOBS) == ["chat-prewarm"]
+
+
+@pytest.mark.parametrize("edit", [{"cache": {"replace": False}}, {"updatePolicy": "Rollback"}], ids=str)
+@simulated
+async def test_the_former_weights_stay_if_their_owner_wants_them_after_all(edit):
+    async with World() as world:
+        await world.create(cache={"prewarm": True, "replace": True})
+        former = await world.ask()
+        await world.change(model={"source": {"uri": "hf://org/new"}})
+        await world.settle(5)
+
+        await world.change(**edit)
+        await world.settle(900)
+        assert world.cached() == {former.source, "hf://org/new"}

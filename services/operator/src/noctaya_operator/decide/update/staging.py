@@ -115,14 +115,16 @@ def _after_download(facts: Facts, running: ServicePlan, job: Object | None, weig
 
 
 def _remove_unused(facts: Facts, plan: ServicePlan, job: Object | None, weights: State) -> Staging:
-    if _spares_weights(facts, plan) or _SPARED in annotations_of(facts.job or {}):
+    # The consent must last until the deletion. A policy has its own rule for when weights may go.
+    may_delete = plan.consent.prune and facts.update is None
+    if may_delete and (_spares_weights(facts, plan) or _SPARED in annotations_of(facts.job or {})):
         return _remove_spared(facts, plan, job, weights)
     return _clean_up(facts, plan, job) if weights is State.THERE else _removal(facts, job)
 
 
 def _spares_weights(facts: Facts, plan: ServicePlan) -> bool:
     """Tell whether the download leaves weights that its owner has given up, because a replica reads them."""
-    if not (plan.consent.prune and facts.engines and _directory_to_keep(plan, plan)):
+    if not (facts.engines and _directory_to_keep(plan, plan)):
         return False
     if plan.names.jobs_swapped or reads_planned_weights(plan, facts.deployment):
         return False
