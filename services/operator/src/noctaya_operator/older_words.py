@@ -1,4 +1,4 @@
-"""Reads what releases up to 0.11 said only in words. Nothing else in the operator parses its own messages.
+"""Reads what releases up to 0.11 said only in words.
 
 These texts are those of old releases, so they stay as they are when a message is reworded.
 """

@@ -98,28 +98,34 @@ class ServiceReconciler:
             # All reads from nodes, Events, logs and gateways happen here.
             facts = await self.observer.facts(watched, intent, self._turn_orders(watched))
 
-            # Failures are recognised here: of one Pod in judge/diagnosis.py, of a revision's start in
-            # judge/start.py, and of a replica that runs but doesn't serve in judge/outage.py.
+            # Failures are recognised here, and each gets its sentence in the file that recognises it:
+            #   the state of a container, a Pod or a claim    cluster/symptoms.py
+            #   a line in the log of an engine that crashed   noctaya_core/engine/errors.py
+            #   a replica that runs, but doesn't serve        judge/outage.py
+            #   a new revision that is too slow or silent     judge/start.py
+            # judge/diagnosis.py says whether a crash may be blamed on the weights, the kernels or the node.
             judgment = judge(facts)
 
-            # Remedies are chosen here: a repair in decide/repair/steps.py, a new Pod in
-            # decide/replacements.py, a rollback in decide/update/evidence.py, and a start or a stop in
-            # decide/precedence.py.
+            # Remedies are chosen here:
+            #   a repair of what is blamed                    decide/repair/steps.py
+            #   a new Pod in place of a running one           decide/replacements.py
+            #   a rollback                                    decide/update/evidence.py
+            #   a start or a stop by KEDA                     decide/precedence.py
             may_begin_trial = self.trials.may_begin(facts)
             decision = decide(facts, judgment, may_begin_trial=may_begin_trial)
             held = decision.held
             await self.executor.write(decision)
 
             # Admission can only be asked about workloads that are written. So its refusal is judged late,
-            # and changes only the report.
+            # and of that second decision only the report counts, on which the next pass acts.
             denied, ask_again = await self._ask_admission(facts, decision)
             if denied is not None:
                 decision = decide(facts, judge(facts, denied), may_begin_trial=may_begin_trial)
             if isinstance(decision, Refusal):
                 raise decision.error
 
-            # A failure brings its sentence from where it was recognised. The list in report/status.py picks
-            # the message of each condition, and those in report/notices.py pick what waiting clients hear.
+            # The list in report/status.py picks the sentence for each condition, and the lists in
+            # report/notices.py pick what waiting clients hear.
             report = report_decision(facts, decision)
             await self.executor.publish(report)
             return self._result(report, ask_again)

@@ -12,7 +12,6 @@ from noctaya_operator.decide.writes import Verb, Write
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.usage import placed
 from noctaya_operator.judge.judgment import Judgment
-from noctaya_operator.judge.outage import is_at, only_errors
 from noctaya_operator.kube.objects import Object, created_at, deleting, key_of
 from noctaya_operator.kube.pods import active, is_ready, node_of
 from noctaya_operator.kube.resources import PODS
@@ -31,7 +30,7 @@ def pod_replacements(facts: Facts, judgment: Judgment) -> Iterator[Write]:
     reasons = (
         (_on_lost_nodes(facts, judgment), StepReason.DELETE_LOST_POD),
         (_missed_by_hami(facts), StepReason.DELETE_FAILING_POD),
-        (_only_failing(facts), StepReason.DELETE_FAILING_POD),
+        (_one_broken(facts, judgment), StepReason.DELETE_FAILING_POD),
     )
     for pods, step in reasons:
         yield from (Write(Verb.DELETE, ObjectRef(PODS, key_of(pod)), step, pod) for pod in pods)
@@ -76,16 +75,9 @@ def _replace_at(pod: Object, facts: Facts) -> datetime:
     return created + min(pause, LONGEST_PAUSE)
 
 
-def _only_failing(facts: Facts) -> list[Object]:
-    """Select at most one replica that answers only with errors, while another replica works."""
-    reports = facts.gateway_health or ()
-    pods = placed(facts.pods)
-    # The last replacement, or a rollout, must be over first.
-    if any(deleting(pod) or not is_ready(pod) for pod in pods):
+def _one_broken(facts: Facts, judgment: Judgment) -> list[Object]:
+    """Select at most one broken replica. The last replacement, or a rollout, must be over first."""
+    if any(deleting(pod) or not is_ready(pod) for pod in placed(facts.pods)):
         return []
-    if all(only_errors(pod, reports) for pod in pods):
-        return []
-    overdue = [each for report in reports for each in report.replicas_to_replace(facts.now.timestamp())]
-    failing = [pod for pod in pods if any(is_at(pod, address) for address in overdue)]
     # A pass that has not seen the deletion yet chooses the same Pod.
-    return sorted(failing, key=key_of)[:1]
+    return sorted(judgment.broken, key=key_of)[:1]

@@ -15,13 +15,14 @@ from noctaya_operator.judge.demand import sees_demand
 from noctaya_operator.judge.diagnosis import Diagnosis, diagnose
 from noctaya_operator.judge.finding import explain_symptom, urgent_symptom
 from noctaya_operator.judge.lost_node import LostNode, describe_loss
-from noctaya_operator.judge.outage import diagnose_outage
+from noctaya_operator.judge.outage import broken_replicas, diagnose_outage
 from noctaya_operator.judge.probe import Probe, judge_probe
 from noctaya_operator.judge.stamp import intended_stamp
 from noctaya_operator.judge.standby import standby_status
 from noctaya_operator.judge.start import judge_start
 from noctaya_operator.judge.turns import orders_that_hold
 from noctaya_operator.judge.verdict import StartVerdict
+from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import container_runs
 from noctaya_operator.plan.turns import TurnOrders
 
@@ -49,6 +50,8 @@ class Judgment:
     """Whether the engine has ended for a cause that every start would meet."""
     downloading: bool = False
     """Whether a replica downloads its weights, and has not failed."""
+    broken: Sequence[Object] = ()
+    """The replicas that run, but will not serve again."""
     lost_nodes: Sequence[LostNode] = ()
     cut_off: bool = False
     """Whether Pods are ready, but no gateway gets an answer from any."""
@@ -91,6 +94,7 @@ def judge(facts: Facts, refusal: PodRefusal | None = None) -> Judgment:
         verdict=verdict,
         hopeless=is_hopeless,
         downloading=any(download.sound for download in facts.replica_downloads),
+        broken=broken_replicas(facts),
         lost_nodes=lost_nodes,
         cut_off=outage.cut_off,
         stranded=outage.stranded,

@@ -14,6 +14,7 @@ from noctaya_operator.cluster.conditions import failure_of
 from noctaya_operator.cluster.crashes import is_loaded
 from noctaya_operator.cluster.symptoms import BackendState, Finding, finding
 from noctaya_operator.facts.facts import NO_CONNECTION, Facts
+from noctaya_operator.facts.usage import placed
 from noctaya_operator.judge.lost_node import LostNode
 from noctaya_operator.kube.objects import Object, condition_of, key_of
 from noctaya_operator.kube.pods import container_status, ip_of, is_ready, node_of, state_of
@@ -60,6 +61,16 @@ def diagnose_outage(facts: Facts, backend: BackendState, found: Finding, nodes: 
     )
     cut_off |= bool(ready) and all(only_errors(pod, reports) for pod in ready)
     return Outage(min([found, *_of_engines(backend.pods, reports)]), cut_off=cut_off)
+
+
+def broken_replicas(facts: Facts) -> list[Object]:
+    """Select the replicas that have long answered only with errors, while another replica works."""
+    reports = facts.gateway_health or ()
+    pods = placed(facts.pods)
+    if all(only_errors(pod, reports) for pod in pods):
+        return []
+    overdue = [each for report in reports for each in report.replicas_to_replace(facts.now.timestamp())]
+    return [pod for pod in pods if any(is_at(pod, address) for address in overdue)]
 
 
 def _lost_node(
