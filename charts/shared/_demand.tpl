@@ -21,14 +21,14 @@ metadata:
   {{- include "noctaya.metadata" (dict "root" . "name" $name "labels" (dict "app.kubernetes.io/name" $service "serving.noctaya.io/llmservice" $service)) | nindent 2 }}
 type: Opaque
 data:
-  token: {{ $token }}
+  token: {{ $token | toYaml }}
 {{- end -}}
 {{- end -}}
 
 {{- define "noctaya.demandVolume" -}}
 - name: demand-auth
   secret:
-    secretName: {{ include "noctaya.demandSecret" . }}
+    secretName: {{ include "noctaya.demandSecret" . | toYaml }}
     defaultMode: 0440
 {{- end -}}
 
@@ -48,7 +48,7 @@ data:
 {{- with .Values.tls.serverSecret -}}
 - name: external-scaler-tls
   secret:
-    secretName: {{ . }}
+    secretName: {{ . | toYaml }}
     defaultMode: 0440
 {{- end -}}
 {{- end -}}
@@ -212,7 +212,7 @@ metadata:
   {{- include "noctaya.metadata" (dict "root" .root "name" $service "labels" (dict "app.kubernetes.io/name" $service "serving.noctaya.io/llmservice" $service) "annotations" $scaling.annotations) | nindent 2 }}
 spec:
   scaleTargetRef:
-    name: {{ .target.name }}
+    name: {{ .target.name | toYaml }}
     {{- if ne .target.kind "Deployment" }}
     apiVersion: apps/v1
     kind: {{ .target.kind }}
@@ -244,7 +244,7 @@ spec:
       {{- with .root.Values.tls }}
       {{- if .serverSecret }}
       authenticationRef:
-        name: {{ .authenticationRef.name }}
+        name: {{ .authenticationRef.name | toYaml }}
         kind: {{ .authenticationRef.kind }}
       {{- end }}
       {{- end }}
@@ -281,7 +281,7 @@ spec:
   from:
     - namespaceSelector:
         matchLabels:
-          kubernetes.io/metadata.name: {{ .kedaNamespace }}
+          kubernetes.io/metadata.name: {{ .kedaNamespace | toYaml }}
       podSelector:
         matchLabels:
           {{- toYaml .kedaPodLabels | nindent 10 }}

@@ -12,14 +12,14 @@ component is what the operator renders, object by object; tests compare the two.
 {{- define "noctaya-gateway.selector" -}}
 app.kubernetes.io/name: {{ .service }}-{{ .component }}
 app.kubernetes.io/managed-by: noctaya
-serving.noctaya.io/{{ .component }}: {{ .service }}
+serving.noctaya.io/{{ .component }}: {{ .service | toYaml }}
 {{- end -}}
 
 {{/* Frame of an object. Takes root, name, and labels and annotations where there are any. */}}
 {{- define "noctaya-gateway.metadata" -}}
 {{- $made := include "noctaya-gateway.madeBy" .root | fromYaml -}}
-name: {{ .name }}
-namespace: {{ .root.Release.Namespace }}
+name: {{ .name | toYaml }}
+namespace: {{ .root.Release.Namespace | toYaml }}
 labels:
   {{- toYaml (merge dict $made (.labels | default dict) (.root.Values.commonLabels | default dict)) | nindent 2 }}
 {{- with include "noctaya-gateway.annotations" (list .annotations .root.Values.commonAnnotations) }}
@@ -76,7 +76,7 @@ rollingUpdate:
 {{- with .values.logLevel -}}
 {{- if ne . "info" }}
 - name: {{ $.levelVariable | default "NOCTAYA_LOG_LEVEL" }}
-  value: {{ . }}
+  value: {{ . | toYaml }}
 {{- end }}
 {{- end }}
 {{- with include "noctaya-gateway.tracing" .root }}

@@ -94,10 +94,10 @@ spec:
               value: {{ . | int64 | quote }}
             {{- end }}
             - name: NOCTAYA_SERVICE_NAME
-              value: {{ $service }}
+              value: {{ $service | toYaml }}
             {{- with $backend.endpoints | default ($backend.selector | empty | ternary "" (printf "dns://%s-pods.%s.svc:%d" $service .Release.Namespace (int64 $backend.port))) }}
             - name: NOCTAYA_BACKEND_ENDPOINTS
-              value: {{ . }}
+              value: {{ . | toYaml }}
             {{- end }}
             - name: NOCTAYA_HEALTH_PATH
               value: {{ $backend.healthPath | quote }}
@@ -234,7 +234,7 @@ spec:
         {{- with $backend.apiKeySecret }}
         - name: engine-auth
           secret:
-            secretName: {{ . }}
+            secretName: {{ . | toYaml }}
             optional: true
             defaultMode: 0440
             items:
@@ -245,12 +245,12 @@ spec:
         {{- if .secretName }}
         - name: client-auth
           secret:
-            secretName: {{ .secretName }}
+            secretName: {{ .secretName | toYaml }}
             # If a required Secret or its entry is deleted, the kubelet leaves the old keys in a running Pod.
             optional: true
             defaultMode: 0440
             items:
-              - key: {{ .secretKey }}
+              - key: {{ .secretKey | toYaml }}
                 path: api-key
         {{- end }}
         {{- end }}

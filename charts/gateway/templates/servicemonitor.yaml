@@ -6,16 +6,16 @@ metadata:
   {{- include "noctaya-gateway.metadata" (dict "root" . "name" (printf "%s-gateway" $service) "labels" .Values.serviceMonitor.labels) | nindent 2 }}
 spec:
   namespaceSelector:
-    matchNames: [{{ .Release.Namespace }}]
+    matchNames: [{{ .Release.Namespace | toYaml }}]
   selector:
     matchLabels:
-      serving.noctaya.io/gateway: {{ $service }}
-      serving.noctaya.io/llmservice: {{ $service }}
+      serving.noctaya.io/gateway: {{ $service | toYaml }}
+      serving.noctaya.io/llmservice: {{ $service | toYaml }}
   endpoints:
     - port: http
       path: /metrics
       {{- with .Values.serviceMonitor.interval }}
-      interval: {{ . }}
+      interval: {{ . | toYaml }}
       {{- end }}
       relabelings:
         - sourceLabels: [__meta_kubernetes_service_label_serving_noctaya_io_llmservice]

@@ -18,6 +18,8 @@ spec:
       protocol: TCP
 {{- with .Values.backend }}
 {{- if .selector }}
+{{- /* A number that is given as text is no port's name. */}}
+{{- $targetPort := regexMatch "^[0-9]+$" (toString .targetPort) | ternary (int64 .targetPort) .targetPort }}
 {{- $labels := dict "app.kubernetes.io/name" $service "serving.noctaya.io/llmservice" $service }}
 ---
 apiVersion: v1
@@ -30,7 +32,7 @@ spec:
   ports:
     - name: http
       port: 80
-      targetPort: {{ .targetPort }}
+      targetPort: {{ toYaml $targetPort }}
       protocol: TCP
 ---
 # The address of each ready Pod, for the gateway only.
@@ -45,7 +47,7 @@ spec:
   ports:
     - name: backend
       port: {{ int64 .port }}
-      targetPort: {{ .targetPort }}
+      targetPort: {{ toYaml $targetPort }}
       protocol: TCP
 {{- end }}
 {{- end }}

@@ -25,8 +25,8 @@
 {{- end -}}
 
 {{- define "noctaya.selector" -}}
-app.kubernetes.io/name: {{ include "noctaya.name" . }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/name: {{ include "noctaya.name" . | toYaml }}
+app.kubernetes.io/instance: {{ .Release.Name | toYaml }}
 app.kubernetes.io/component: controller-manager
 {{- end -}}
 

@@ -5,7 +5,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ include "noctaya.manager" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | toYaml }}
   labels:
     {{- include "noctaya.labels" (dict "root" . "component" "controller-manager" "labels" $operator.labels) | nindent 4 }}
   {{- with include "noctaya.annotations" (list $operator.annotations .Values.commonAnnotations) }}
@@ -32,7 +32,7 @@ spec:
         {{- end }}
     spec:
       enableServiceLinks: false
-      serviceAccountName: {{ include "noctaya.serviceAccount" . }}
+      serviceAccountName: {{ include "noctaya.serviceAccount" . | toYaml }}
       {{- with include "noctaya.imagePullSecrets" . }}
       {{- . | nindent 6 }}
       {{- end }}

@@ -4,7 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "noctaya.metricsService" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | toYaml }}
   labels:
     {{- include "noctaya.labels" (dict "root" . "component" "controller-manager" "labels" $service.labels) | nindent 4 }}
   {{- with include "noctaya.annotations" (list $service.annotations .Values.commonAnnotations) }}
@@ -25,7 +25,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "noctaya.manager" $ }}
-  namespace: {{ .namespace | default $.Release.Namespace }}
+  namespace: {{ .namespace | default $.Release.Namespace | toYaml }}
   labels:
     {{- include "noctaya.labels" (dict "root" $ "component" "controller-manager" "labels" .labels) | nindent 4 }}
   {{- with include "noctaya.annotations" (list $.Values.commonAnnotations) }}
@@ -33,7 +33,7 @@ metadata:
   {{- end }}
 spec:
   namespaceSelector:
-    matchNames: [{{ $.Release.Namespace }}]
+    matchNames: [{{ $.Release.Namespace | toYaml }}]
   selector:
     matchLabels:
       {{- include "noctaya.selector" $ | nindent 6 }}
@@ -42,10 +42,10 @@ spec:
       path: /metrics
       honorLabels: true # a series has the namespace of the service that it is about
       {{- with .interval }}
-      interval: {{ . }}
+      interval: {{ . | toYaml }}
       {{- end }}
       {{- with .scrapeTimeout }}
-      scrapeTimeout: {{ . }}
+      scrapeTimeout: {{ . | toYaml }}
       {{- end }}
       {{- with .relabelings }}
       relabelings:

@@ -4,7 +4,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "noctaya.manager" $ }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | toYaml }}
   labels:
     {{- include "noctaya.labels" (dict "root" $ "component" "controller-manager") | nindent 4 }}
   {{- with include "noctaya.annotations" (list $.Values.commonAnnotations) }}

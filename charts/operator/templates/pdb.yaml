@@ -3,7 +3,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "noctaya.manager" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | toYaml }}
   labels:
     {{- include "noctaya.labels" (dict "root" . "component" "controller-manager") | nindent 4 }}
   {{- with include "noctaya.annotations" (list .Values.commonAnnotations) }}

@@ -41,7 +41,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $role }}
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- $labels | nindent 4 }}
   {{- with $annotations }}
@@ -54,7 +54,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $binding }}
-  namespace: {{ . }}
+  namespace: {{ . | toYaml }}
   labels:
     {{- $labels | nindent 4 }}
   {{- with $annotations }}
@@ -77,7 +77,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "noctaya.fullname" $root }}-{{ $name }}
-  namespace: {{ $root.Release.Namespace }}
+  namespace: {{ $root.Release.Namespace | toYaml }}
   labels:
     {{- $labels | nindent 4 }}
   {{- with $annotations }}
@@ -90,7 +90,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "noctaya.fullname" $root }}-{{ $name }}
-  namespace: {{ $root.Release.Namespace }}
+  namespace: {{ $root.Release.Namespace | toYaml }}
   labels:
     {{- $labels | nindent 4 }}
   {{- with $annotations }}
@@ -107,8 +107,8 @@ subjects:
 
 {{- define "noctaya.subject" -}}
 - kind: ServiceAccount
-  name: {{ include "noctaya.serviceAccount" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "noctaya.serviceAccount" . | toYaml }}
+  namespace: {{ .Release.Namespace | toYaml }}
 {{- end -}}
 
 {{- /* Not empty with several gateways, and in the upgrade back to one, after which their Secrets are deleted. */ -}}

@@ -21,7 +21,7 @@ affinity:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with $job.schedulerName }}
-schedulerName: {{ . }}
+schedulerName: {{ . | toYaml }}
 {{- end }}
 {{- if $staged }}
 initContainers:
@@ -93,7 +93,7 @@ containers:
 volumes:
   - name: model-cache
     persistentVolumeClaim:
-      claimName: {{ .Values.claim.name }}
+      claimName: {{ .Values.claim.name | toYaml }}
   - name: tmp
     emptyDir: {}
   {{- if $staged }}
@@ -104,14 +104,14 @@ volumes:
   {{- with $source.secretName }}
   - name: oci-registry-auth
     secret:
-      secretName: {{ . }}
+      secretName: {{ . | toYaml }}
       defaultMode: 0440
       items:
         - key: .dockerconfigjson
           path: config.json
   - name: oci-registry-ca
     secret:
-      secretName: {{ . }}
+      secretName: {{ . | toYaml }}
       defaultMode: 0440
       items:
         - key: ca.crt
@@ -125,7 +125,7 @@ volumes:
   {{- else if $source.secretName }}
   - name: model-secret
     secret:
-      secretName: {{ $source.secretName }}
+      secretName: {{ $source.secretName | toYaml }}
       defaultMode: 0440
   {{- end }}
 {{- end -}}
@@ -149,7 +149,7 @@ volumes:
 {{- end }}
 {{- with .Values.job.deadline }}
 - name: NOCTAYA_PREWARM_DEADLINE
-  value: {{ . }}
+  value: {{ . | toYaml }}
 {{- end }}
 {{- with .Values.job.extraEnv }}
 {{ toYaml . }}
