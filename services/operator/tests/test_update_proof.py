@@ -1,12 +1,14 @@
 """The probe neither condemns a good revision nor lets a bad one pass, whatever happens around it."""
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import replace
 
 import pytest
 from noctaya_operator.kube.resources import NODES
 from samples import IMAGES
 from test_update_rules import ALWAYS_AWAKE, MINUTE, MISTYPED_RESOURCE, NEW, OLD, reaches, served
-from world import World, simulated
+from world import Node, World, simulated
 from world.outside import Defect, Image, Weights
 
 pytestmark = pytest.mark.slow
@@ -39,10 +41,70 @@ async def test_a_model_that_never_sleeps_may_take_minutes_for_its_first_answer()
         await reaches(world, "Verified", within=10 * MINUTE)
 
 
+@asynccontextmanager
+async def served_despite(defect: Defect, *, gpus=1, **spec) -> AsyncIterator[World]:
+    """Both images have the defect."""
+    async with World([Node("one", gpus=gpus)]) as world:
+        world.outside.images |= dict.fromkeys((OLD, NEW), Image(defect=defect))
+        await world.change_runtime(lifecycle={"preStopDrain": True, "engineDrains": True})
+        await world.create(updatePolicy="Rollback", **spec)
+        await world.ask()
+        await reaches(world, "Verified")
+        yield world
+
+
+@pytest.mark.parametrize(("gpus", "minimum"), [(1, 0), (1, 1), (2, 1)])
+@simulated
+async def test_a_probe_that_both_revisions_fail_alike_delays_no_edit_and_cuts_no_answer(gpus, minimum):
+    async with served_despite(Defect.FAILS_THE_PROBE, gpus=gpus, scaling={"min": minimum}) as world:
+        await world.until(lambda: len(world.replicas()) == minimum)
+        await world.change_runtime(container={"image": NEW})
+        requests = []
+        for _ in range(6):
+            requests.append(world.ask(seconds=55))
+            await world.settle(MINUTE)  # the comparison needs an idle moment
+        assert world.update()["state"] == "Verified"
+        answers = [await each for each in requests]
+        assert all(each.ok for each in answers), answers
+        assert answers[-1].image == NEW
+
+
+@pytest.mark.release
+@simulated
+async def test_an_edit_arrives_if_both_revisions_ignore_the_probe():
+    async with served_despite(Defect.IGNORES_THE_PROBE, scaling=ALWAYS_AWAKE) as world:
+        await world.change_runtime(container={"image": NEW})
+        await reaches(world, "RolledBack")
+        await reaches(world, "Verified")
+        assert (await world.ask()).image == NEW
+
+
+@pytest.mark.parametrize(
+    ("first", "later"),
+    [
+        (Defect.DIES_AT_A_REQUEST, Defect.DIES_AT_A_REQUEST),
+        pytest.param(Defect.NEVER_ANSWERS, Defect.NEVER_ANSWERS, marks=pytest.mark.release),
+        (Defect.FAILS_THE_PROBE, Defect.CRASHES_AT_START),
+    ],
+)
+@simulated
+async def test_a_revision_with_a_fault_of_its_own_does_not_get_the_replicas_place_again(first, later):
+    async with served_despite(Defect.FAILS_THE_PROBE, scaling=ALWAYS_AWAKE) as world:
+        world.outside.images[NEW] = Image(defect=first)
+        await world.change_runtime(container={"image": NEW})
+        await reaches(world, "RolledBack")
+        world.outside.images[NEW] = Image(defect=later)
+        await world.settle(5 * MINUTE)
+        working = await world.ask()
+        assert working.image == OLD
+        await world.settle(17 * MINUTE)
+        assert (await world.ask()).pod is working.pod
+
+
 @simulated
 async def test_a_shared_failure_excuses_no_later_edit():
     async with served(asleep=True) as world:
-        world.outside.images[OLD] = Image(defect=Defect.ANSWERS_500)
+        world.outside.images[OLD] = Image(defect=Defect.DIES_AT_A_REQUEST)
         await change_weights(world, "new")
         await world.ask()
         await world.until(lambda: not world.replicas())

@@ -170,10 +170,6 @@ async def test_a_probe_that_both_revisions_fail_keeps_neither_the_update_away_no
         await world.change(model={"source": {"uri": "hf://org/new"}})
         await reaches(world, "Untried")
         await world.ask()
-        assert world.update()["reason"] == "ProbeFailed"
-
-        await reaches(world, "Untried")
-        await world.ask()
         await world.settle(2 * MINUTE)
         assert world.update()["state"] == "Verified"
         assert "failed the test request too" in world.update()["limitation"]

@@ -21,6 +21,8 @@ class Defect(Enum):
     NEVER_LOADS = auto()
     DIES_AT_A_REQUEST = auto()
     ANSWERS_500 = auto()
+    FAILS_THE_PROBE = auto()
+    IGNORES_THE_PROBE = auto()
     NEVER_ANSWERS = auto()
     FILLS_THE_DISK = auto()
 

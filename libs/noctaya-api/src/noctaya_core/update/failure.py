@@ -16,6 +16,8 @@ FINAL_CRASHES: Final = {cause.name for cause in CAUSES if cause.permanent} - {
 """A hub's outage or a Secret's content can cause the two exceptions."""
 PROBE_FAILED: Final = "ProbeFailed"
 """The reason of a revision that turned ready, and did not answer the gateway's probe."""
+SILENT: Final = -1
+"""In place of the status of a probe that has got no reply."""
 
 
 @dataclass(frozen=True)
@@ -30,6 +32,8 @@ class Failure:
     """Whether another try could succeed without an edit."""
     grace: float = 0.0
     """Seconds for which it has to last before it ends an update."""
+    probe_status: int | None = None
+    """If only the probe has failed, and the engine runs on: its HTTP status, BROKEN or SILENT."""
 
 
 def is_same_failure(failure: Failure, status: UpdateStatus) -> bool:

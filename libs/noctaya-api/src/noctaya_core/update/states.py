@@ -16,7 +16,7 @@ from typing import Any, Final
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
 
-from noctaya_core.update.failure import Failure
+from noctaya_core.update.failure import PROBE_FAILED, Failure
 
 RETRY_PAUSE: Final = timedelta(minutes=15)
 GROWING_PAUSES: Final = (RETRY_PAUSE, timedelta(hours=2), timedelta(days=1))
@@ -54,6 +54,8 @@ class Wanted:
     """Why it can't be planned."""
     may_retry: bool = False
     """Whether another try would leave running replicas alone."""
+    fails_probe_alike: bool = False
+    """Whether the last good revision has failed the probe with the same `Failure.probe_status`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -83,6 +85,9 @@ def follow_spec(stored: UpdateStatus | None, wanted: Wanted, now: datetime) -> U
     status = stored if stored is not None and _holds(stored, wanted) else _begin(stored, wanted, now)
     limitation = wanted.obstacle or wanted.limitation or None
     status = status.model_copy(update={"attempt": wanted.attempt, "limitation": limitation})
+    if wanted.fails_probe_alike and status.state is UpdateState.ROLLED_BACK and status.reason == PROBE_FAILED:
+        # It begins again like a new edit. That happens only once, because it gets no further probe.
+        status = _enter(status, _first_state(wanted), now, **_NO_FAILURE)
     if wanted.refusal is not None and status.state in PENDING:
         return _fail(status, wanted.refusal, can_go_back=not wanted.obstacle, now=now)
     if wanted.may_retry and status.retry_at and datetime.fromisoformat(status.retry_at) <= now:

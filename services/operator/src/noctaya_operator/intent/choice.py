@@ -80,6 +80,9 @@ def choose(
         elif stored.state is UpdateState.VERIFIED:
             wanted = replace(wanted, limitation="the service and its runtime are too large to be remembered")
 
+    if good is not None and good.excuses == wanted.revision:
+        wanted = replace(wanted, fails_probe_alike=good.failed_alike)
+
     if good is not None and good.unprobed:
         unprobed = f"the last update was accepted when its replica was ready, because {good.unprobed}"
         wanted = replace(wanted, limitation="; ".join(filter(None, (unprobed, wanted.limitation))))

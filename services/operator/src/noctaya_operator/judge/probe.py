@@ -12,7 +12,7 @@ from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.messages.probe import Finding, Outcome
 from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
-from noctaya_core.update.failure import PROBE_FAILED, describe_finding
+from noctaya_core.update.failure import PROBE_FAILED, SILENT, describe_finding
 
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.kube.objects import Object, labels_of, metadata_of, uid_of
@@ -72,6 +72,8 @@ class ProbeResult:
     """Whether a gateway says that it waits for the answer. A new operator has no report at first."""
     is_possible: bool = True
     """False if no gateway can send a probe, or report a client's answer."""
+    status: int | None = SILENT
+    """The HTTP status behind the proof, or BROKEN."""
 
 
 @dataclass(frozen=True)
@@ -175,4 +177,4 @@ def _findings(facts: Facts, pods: Sequence[Object]) -> Iterator[Finding]:
 def _result_of(finding: Finding) -> ProbeResult:
     if finding.outcome is Outcome.PENDING:
         return ProbeResult(is_under_way=True)
-    return ProbeResult(Proof[finding.outcome.name], describe_finding(finding))
+    return ProbeResult(Proof[finding.outcome.name], describe_finding(finding), status=finding.status)

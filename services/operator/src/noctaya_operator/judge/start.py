@@ -106,7 +106,9 @@ def _failures(facts: Facts, pods: Sequence[Diagnosis], probe: ProbeResult, stamp
                 crash, reason=PROBE_FAILED, message=f"at a test request, {crash.message}", may_pass=True
             )
         # If the engine has died, the grace lets its log be read before its Pod is removed.
-        yield Failure(PROBE_FAILED, probe.message, may_pass=True, grace=CONTROLLER_DELAY)
+        yield Failure(
+            PROBE_FAILED, probe.message, may_pass=True, grace=CONTROLLER_DELAY, probe_status=probe.status
+        )
     if crash is not None:
         yield crash
     for each in pods:
@@ -183,7 +185,7 @@ def _out_of_time(facts: Facts, pod: Object, probe: ProbeResult) -> Failure | Non
         return Failure(
             ObservationReason.NODE_LOST, "the new Pod's node was lost during the start", may_pass=True
         )
-    return Failure(reason, message, may_pass=True)
+    return Failure(reason, message, may_pass=True, probe_status=probe.status if is_ready(pod) else None)
 
 
 def _time_limit(facts: Facts, *, may_take_long: bool) -> tuple[float, str]:

@@ -105,6 +105,10 @@ class Record(KubeModel):
     """The time of the last rollback after which it got the gateway's probe too."""
     excuses: str = ""
     """The revision that needs no probe, because this one failed that comparison."""
+    successor_status: int | None = None
+    """The `probe_status` of the last failure of an update."""
+    failed_alike: bool = False
+    """Whether this revision had that status too when it failed the comparison."""
     agent_images: dict[str, str] = Field(default_factory=dict)
     """By container: the images of an earlier release of ours that its running Pods still have."""
     waits_long: bool = False

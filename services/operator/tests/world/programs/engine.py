@@ -208,7 +208,12 @@ class Engine:
         self._warm_at = self._warm_at or monotonic() + self._file.weights.first_answer_seconds
         await asyncio.sleep(max(0, self._warm_at - monotonic()) + members.get("seconds", 0.1))
         self._container.state.stale.set()
+        is_probe = "user" not in members
         match self.defect:
+            case Defect.FAILS_THE_PROBE if is_probe:
+                connection.reply(500, {"error": {"message": "KeyError: 'user'"}})
+            case Defect.IGNORES_THE_PROBE if is_probe:
+                await asyncio.Event().wait()
             case Defect.DIES_AT_A_REQUEST:
                 self.crash()
             case Defect.ANSWERS_500:

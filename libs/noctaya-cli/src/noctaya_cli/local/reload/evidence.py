@@ -10,7 +10,7 @@ from noctaya_api.messages.probe import Finding, Mode, Outcome, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
 from noctaya_core.engine.tasks import stated_task
 from noctaya_core.turns import Obstacle
-from noctaya_core.update.failure import FINAL_CRASHES, PROBE_FAILED, Failure, describe_finding
+from noctaya_core.update.failure import FINAL_CRASHES, PROBE_FAILED, SILENT, Failure, describe_finding
 from noctaya_core.update.states import Seen
 
 from noctaya_cli.local import trouble
@@ -111,11 +111,14 @@ class Try:
         ready = (each.name for each in running if each.was_ready)
         self._ready_since = {name: self._ready_since.get(name, now) for name in ready}
         if now >= min(self._ready_since.values(), default=now) + ANSWER_LIMIT:
-            return Failure(PROBE_FAILED, "the new engine did not answer a test request", may_pass=True)
+            message = "the new engine did not answer a test request"
+            return Failure(PROBE_FAILED, message, may_pass=True, probe_status=SILENT)
         for replica in running:
             if now >= self._running_since[replica.name] + limit:
-                reason = PROBE_FAILED if replica.was_ready else ObservationReason.START_FAILED
-                return Failure(reason, f"the new engine did not answer within {limit:g} s", may_pass=True)
+                message = f"the new engine did not answer within {limit:g} s"
+                if replica.was_ready:
+                    return Failure(PROBE_FAILED, message, may_pass=True, probe_status=SILENT)
+                return Failure(ObservationReason.START_FAILED, message, may_pass=True)
         return None
 
     def _lack_of_room(self, good: ServicePlan) -> Failure | None:
@@ -136,7 +139,7 @@ def _need(plan: ServicePlan) -> tuple[object, ...]:
 def _failed_probe(finding: Finding) -> Failure | None:
     if finding.outcome is not Outcome.FAILED:
         return None
-    return Failure(PROBE_FAILED, describe_finding(finding), may_pass=True)
+    return Failure(PROBE_FAILED, describe_finding(finding), may_pass=True, probe_status=finding.status)
 
 
 def _failure_of(ended: trouble.Failure) -> Failure:

@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.keep import time_text
-from noctaya_api.messages.probe import BROKEN, Finding, Mode, Outcome, ProbeNotice
+from noctaya_api.messages.probe import Mode, Outcome, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
 from noctaya_core.update.failure import PROBE_FAILED, Failure, describe_finding, is_same_failure
-from noctaya_core.update.states import FAILED, WENT_BACK, Seen, Wanted, advance, follow_spec, next_look
+from noctaya_core.update.states import FAILED, Seen, Wanted, advance, follow_spec, next_look, with_outcome
 
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -50,10 +50,11 @@ class Update:
         self._downloads = False
         self._try: Try | None = None
         self._given_up: list[Replica] = []
-        self._to_compare: Finding | None = None
-        """The update's failed probe, for as long as the last good revision is to get the same request."""
+        self._to_compare: Failure | None = None
+        """The update's failure, for as long as the last good revision is to get the same probe."""
         self._excuse = ""
         """Why the update counts once it is ready; empty unless both revisions have failed the probe."""
+        self._fails_probe_alike = False
 
     @property
     def last_good(self) -> ServicePlan | None:
@@ -132,6 +133,7 @@ class Update:
             downloads=self._downloads,
             refusal=self._refusal(service),
             may_retry=all(each.phase is ReplicaPhase.BACKOFF for each in service.replicas.live),
+            fails_probe_alike=self._fails_probe_alike,
         )
         status = follow_spec(self._status or self._first_status(now), wanted, now)
         self._enter(status)
@@ -172,7 +174,8 @@ class Update:
             self._given_up = tried.replicas
             was_ready = any(each.was_ready for each in self._given_up)
             was_probed = was_ready or seen.failure.reason == PROBE_FAILED
-            self._to_compare = tried.finding if was_probed else None
+            self._to_compare = seen.failure if was_probed else None
+            self._fails_probe_alike = False
             for replica in self._given_up:
                 replica.stop(drain=0)
 
@@ -185,21 +188,21 @@ class Update:
         if failed is not None and (seen.served or seen.failure):
             self._to_compare = None
             was_ready = any(each.was_ready for each in tried.replicas)
-            if not seen.served and (was_ready or tried.finding.outcome is Outcome.FAILED):
-                self._excuse_update(failed, former=tried)
+            if seen.failure and (was_ready or tried.finding.outcome is Outcome.FAILED):
+                self._excuse_update(failed, seen.failure, former=tried)
         elif seen.failure is not None and not any(each.was_ready for each in tried.replicas):
             self._advance(
                 Seen(is_shared=self._status is not None and is_same_failure(seen.failure, self._status))
             )
 
-    def _excuse_update(self, failed: Finding, *, former: Try) -> None:
+    def _excuse_update(self, failed: Failure, compared: Failure, *, former: Try) -> None:
         """Spare the update's next try the probe, which the last good revision has failed too."""
-        self._excuse = describe_finding(failed) or "the engine did not answer a test request"
-        if (failed.status or BROKEN) != (former.finding.status or BROKEN):
+        self._excuse = failed.message
+        if failed.probe_status is None or failed.probe_status != compared.probe_status:
             self._advance(Seen(is_shared=True))  # it may have a fault of its own, so that try keeps its pause
             return
         self._say(EventKind.NOTE, "the previous settings fail the test request too, so the edit applies")
-        self._status = None  # it begins again, like a new edit
+        self._fails_probe_alike = True
         if not former.service.can_roll:
             self._given_up += former.new_replicas
 
@@ -235,5 +238,7 @@ class Update:
 def _in_local_words(status: UpdateStatus) -> UpdateStatus:
     if status.state is not UpdateState.ROLLED_BACK:
         return status
-    cause = status.message.removesuffix(WENT_BACK).rstrip()
-    return status.model_copy(update={"message": f"{cause} {PREVIOUS_SETTINGS}"})
+    if status.shared_failure:
+        # Its usual message doesn't say which revision runs.
+        return status.model_copy(update={"message": f"{status.message} {PREVIOUS_SETTINGS}"})
+    return with_outcome(status, PREVIOUS_SETTINGS)

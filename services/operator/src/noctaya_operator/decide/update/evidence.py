@@ -76,8 +76,13 @@ def seen_in_pass(facts: Facts, update: Update, outcome: Outcome, plan: ServicePl
         return _seen_of_former(facts, update, outcome)
     if _has_served(facts, update, outcome) or _served_and_left(facts, outcome):
         return Seen(served=True, record=remember(facts, update, outcome.judgment, plan))
-    former = amended(update, with_agent_images(facts, update.good)) if update.good else None
-    return replace(_seen_of_try(facts, update, outcome), former=former)
+    seen = _seen_of_try(facts, update, outcome)
+    if update.good is None:
+        return seen
+    good = with_agent_images(facts, update.good)
+    if seen.failure is not None and not seen.lacks_room_beside:
+        good = good.model_copy(update={"successor_status": seen.failure.probe_status})
+    return replace(seen, former=amended(update, good))
 
 
 def seen_in_refusal(update: Update, error: PlanError | StepFailed) -> Seen:

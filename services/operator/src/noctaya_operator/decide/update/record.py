@@ -77,6 +77,7 @@ def with_findings(facts: Facts, update: Update, judgment: Judgment, record: Reco
         found["compared"] = update.status.since
     if comparison is Proof.FAILED:
         found["excuses"] = update.status.revision
+        found["failed_alike"] = judgment.probe.result.status == record.successor_status
     return with_agent_images(facts, record).model_copy(update=found)
 
 
