@@ -115,6 +115,7 @@ def test_the_commands_of_an_advice_work_as_they_stand() -> None:
 
 def test_no_command_in_an_advice_has_a_gap_to_fill() -> None:
     commands = {command.name or command.callback.__name__ for command in app.registered_commands}
+    commands |= {group.typer_instance.info.name for group in app.registered_groups}
     for found in REMEDIES.values():
         said = advice_for(found.action, namespace="models", name="chat")
         for command in re.findall(r"`((?:kubectl|noctaya) [^`]+)`", said):

@@ -455,7 +455,7 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     CommandReason.KEY_FILE_MALFORMED: Remedy(
         "A line of the key file is invalid. Its key may be ignored or have other limits.",
-        "Correct the line in the Secret; `noctaya keys list` shows its number and its mistake. "
+        "Correct the line in the Secret; `noctaya keys list` with `--service` or `--gateway` shows it. "
         "Write a limited key as `name=NAME key=KEY models=A,B`, and a key for all models as `KEY name=NAME`. "
         "A key with `models=` needs gateways of 0.11.0 or newer.",
     ),
