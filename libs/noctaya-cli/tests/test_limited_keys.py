@@ -58,7 +58,9 @@ def test_a_mistyped_name_gets_a_warning(file: Path) -> None:
         f"{KEY}\n{LINE},",
         *(f"{KEY} models={typed}" for typed in ("", "*", "sql*", " rpm=3", '"my sql"', '"my sql')),
         f"production-team-2 models=sql, {KEY}",
-        f"production-team-2 key={KEY} models=sql",
+        *(f"production-team-2 {label}={KEY} models=sql" for label in ("key", "Key", "api-key", "token")),
+        f"app name=app models=sql KEY={KEY}",
+        *(f"{KEY} models={pattern}" for pattern in ("q-{a,sql,c}", "q[a,sql]")),
     ],
 )
 def test_a_mistake_disables_only_its_key(line: str) -> None:
@@ -81,7 +83,10 @@ def test_a_limit_typed_after_a_key_applies_and_is_deployed_in_the_safe_form() ->
     [
         *((f"models={both}", "a b") for both in ("a, b", "a ,b", " a , b,", "a;b", '"a, b"', "['a', 'b']")),
         *((f"models=a{end}", "a") for end in (" team=x", " rmp=3", " admin=true", ",b*", ",*", " not b")),
+        *((f"models=a{remark}", "a") for remark in (" ; b is not allowed", "; b later", " // models=b")),
         ("Models=Chat", "Chat"),
+        ('models="a", "Qwen/Qwen3-Coder-30B"', "a Qwen/Qwen3-Coder-30B"),
+        ("models=a, qwen3-coder-30b,b", "a qwen3-coder-30b b"),
         ("models=a models=b", "a b"),
         ("models=a, Qwen/Qwen3-Coder-30B", "a Qwen/Qwen3-Coder-30B"),
     ],
@@ -109,3 +114,9 @@ def test_a_second_line_does_not_widen_a_limited_key(other: str) -> None:
 def test_a_key_in_the_place_of_a_name_is_not_quoted(line: str) -> None:
     (mistake,) = parse_keys(f"sk-other\n{line}".encode()).errors
     assert KEY not in mistake
+
+
+@pytest.mark.parametrize("line", ["name=%s models=a", "name=app models=a, %s", "app models=a, %s"])
+def test_a_line_whose_key_is_not_found_has_none_of_its_names_quoted(line: str) -> None:
+    (mistake,) = parse_keys(f"sk-other\n{line % 'open-sesame'}".encode()).errors
+    assert "sesame" not in mistake

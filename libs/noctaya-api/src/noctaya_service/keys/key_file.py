@@ -26,7 +26,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from noctaya_service.keys.model_lists import MODEL, typed_models
+from noctaya_service.keys.model_lists import MODEL, TypedModels, typed_models
 from noctaya_service.process.secret_file import numbered_lines, why_empty
 
 REMEMBERED: Final = 1000
@@ -58,7 +58,8 @@ _NOT_ONE_KEY: Final = {
 _CONTROL: Final = re.compile(rb"[\x00-\x1f\x7f]")
 _KEY: Final = b"key="
 _MODELS: Final = b"models="
-_KEY_LIKE: Final = re.compile(r"^sk-.{13}|(?=[A-Za-z]{0,11}[0-9])[A-Za-z0-9]{12}")
+_KEY_LIKE: Final = re.compile(r"(?<![-\w/])sk-.{13}|(?=[A-Za-z]{0,11}[0-9])[A-Za-z0-9]{12}")
+_KEY_LABEL: Final = re.compile(rb"[-\w]*(key|token|secret|password)=", re.IGNORECASE)
 
 
 class KeyNumbers:
@@ -272,23 +273,20 @@ def _is_limited(words: list[bytes]) -> bool:
 
 def _judge_limited(secret: bytes, words: list[bytes], previous: KeyLine | None) -> tuple[KeyLine, str]:
     """Return what counts of the line of a limited key, and its mistake or empty text."""
-    typed = typed_models(words)
-    meant = replace(_valid_part(b"KEY", typed.other_words), admin=False, models=typed.names)
-    advice = f"write it as `{_corrected(meant, secret)}`"
-    if "*" in typed.items:
-        advice = f"for all models, write it as `{_corrected(replace(meant, models=None), secret)}`"
-
     if words[0].startswith(b"name="):
         try:
             return _parse_limited(words), ""
         except ValueError as error:
+            advice = _advice(typed_models(words), _values(_KEY, words))
             return _IGNORED, f"{error}; {advice}; the key is disabled"
 
     # A line that begins with its key has always worked, so a mistake must not lock its client out.
-    long_names = {name.encode() for name in typed.names if len(name) >= SHORT and not _KEY_LIKE.search(name)}
-    rest = [word for word in words[1:] if word.strip(b",;") not in long_names]
-    if secret != words[0] or secret.lower().startswith((_KEY, _MODELS)) or not _begins_with_key(secret, rest):
+    typed = typed_models(words)
+    if not _has_key_first(words, typed):
+        advice = _advice(typed, _values(_KEY, words))
         return _IGNORED, f"a limited key begins with its name; {advice}; the key is disabled"
+    meant = _meant(typed)
+    advice = _advice(typed, [secret])
     if not typed.names:
         return _IGNORED, f"models= takes whole names, and no patterns; {advice}; the key is disabled"
     try:
@@ -299,14 +297,35 @@ def _judge_limited(secret: bytes, words: list[bytes], previous: KeyLine | None) 
     return meant, f"releases before 0.11 let this key use all models; {advice}"
 
 
-def _corrected(line: KeyLine, secret: bytes) -> str:
-    """Write a valid line for a message, with placeholders for the key and for names that may be keys."""
+def _has_key_first(words: list[bytes], typed: TypedModels) -> bool:
+    """Tell whether the first word of a line with `models=` is its key, and no label of a later word."""
+    first, *rest = words
+    if first.lower().startswith((_KEY, _MODELS)) or any(map(_KEY_LABEL.match, rest)):
+        return False
+    unlisted = set(typed.other_words)
+
+    def holds_only_names(word: bytes) -> bool:
+        return not (word in unlisted or b"=" in word or _KEY_LIKE.search(word.decode("utf-8", "replace")))
+
+    return _begins_with_key(first, [word for word in rest if not holds_only_names(word)])
+
+
+def _meant(typed: TypedModels) -> KeyLine:
+    return replace(_valid_part(b"KEY", typed.other_words), admin=False, models=typed.names)
+
+
+def _advice(typed: TypedModels, secrets: list[bytes]) -> str:
+    """Give a line's valid form, with placeholders for what may be a key: any name, without `secrets`."""
 
     def shown(name: str, placeholder: str) -> str:
-        return placeholder if not name or name.encode() == secret or _KEY_LIKE.search(name) else name
+        may_be_key = not any(secrets) or name.encode() in secrets or _KEY_LIKE.search(name)
+        return placeholder if may_be_key or not name else name
 
-    models = None if line.models is None else tuple(shown(name, "MODEL") for name in line.models or [""])
-    return line_text(b"KEY", replace(line, name=shown(line.name, "NAME"), models=models)).decode()
+    line = _meant(typed)
+    wants_all = "*" in typed.items
+    models = None if wants_all else tuple(shown(name, "MODEL") for name in typed.names or [""])
+    text = line_text(b"KEY", replace(line, name=shown(line.name, "NAME"), models=models)).decode()
+    return f"for all models, write it as `{text}`" if wants_all else f"write it as `{text}`"
 
 
 def _within(line: KeyLine, allowed: tuple[str, ...] | None) -> tuple[KeyLine, str]:

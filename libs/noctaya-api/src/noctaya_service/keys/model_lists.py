@@ -8,16 +8,18 @@ MODEL: Final = re.compile(r"[\w/.@][-\w/.@:+~]*")
 """The whole name of a model or variant."""
 
 _QUOTES: Final = "\"'\N{LEFT DOUBLE QUOTATION MARK}\N{RIGHT DOUBLE QUOTATION MARK}"
-_ITEM: Final = rf"(?: [{_QUOTES}] [^{_QUOTES}]* [{_QUOTES}] | \[ [^][]* \] | [^\s,;={_QUOTES}]+ ) (?![^\s,;])"
-_LIST: Final = re.compile(
-    rf"(?<!\S) models= \s? ( (?:{_ITEM})? (?: \s? [,;] \s? (?:{_ITEM})? )* )", re.VERBOSE | re.IGNORECASE
-)
-"""Goes on over a blank only beside a separator, so that a remark after the list opens no model."""
+_WORD: Final = rf"[^][{{}}\s,;={_QUOTES}]+"
+"""Has no brackets or braces, since the commas of a pattern such as `q-{a,b,c}` separate no names."""
+_ITEM: Final = rf"(?: (?: [{_QUOTES}] [^{_QUOTES}]* [{_QUOTES}] | \[ [^][]* \] | {_WORD} ) (?![^\s,;]) )"
+_SEPARATOR: Final = r"\s?,\s? | ; | \s models="
+"""A semicolon beside a blank may begin a remark, and a remark must open no model."""
+_FLAGS: Final = re.VERBOSE | re.IGNORECASE
+_LIST: Final = re.compile(rf"(?<!\S) models= \s? ( {_ITEM}? (?: (?:{_SEPARATOR}) {_ITEM}? )* )", _FLAGS)
 
 
 @dataclass(frozen=True)
 class TypedModels:
-    """The words of a line, split into what its lists hold and the rest."""
+    """The words of a line, split into what its list holds and the rest."""
 
     items: tuple[str, ...]
     other_words: list[bytes]
@@ -29,8 +31,9 @@ class TypedModels:
 
 
 def typed_models(words: list[bytes]) -> TypedModels:
-    """Read each `models=`, in any letter case, and with blanks, quotes or brackets around the names."""
+    """Read the first `models=`, in any letter case, and with blanks, quotes or brackets around the names."""
     text = b" ".join(words).decode("utf-8", "replace")
-    parts = re.split("[,;]", ",".join(_LIST.findall(text)))
+    found = _LIST.search(text)
+    parts = re.split(_SEPARATOR, found[1], flags=_FLAGS) if found else []
     items = filter(None, (part.strip(f" []{_QUOTES}") for part in parts))
-    return TypedModels(tuple(dict.fromkeys(items)), _LIST.sub(" ", text).encode().split())
+    return TypedModels(tuple(dict.fromkeys(items)), _LIST.sub(" ", text, count=1).encode().split())
