@@ -235,7 +235,6 @@ spec:
         - name: engine-auth
           secret:
             secretName: {{ . | toYaml }}
-            optional: true
             defaultMode: 0440
             items:
               - key: api-key

@@ -36,12 +36,13 @@ async def pods_are_ready(
 ) -> None:
     """A gateway Pod and one of the scaler, as the kubelet reports them."""
     label = {"serving.noctaya.io/llmgateway": name}
-    template = cluster.the(DEPLOYMENTS, f"{name}-llmgateway")["spec"]["template"]["metadata"]
+    template = cluster.the(DEPLOYMENTS, f"{name}-llmgateway")["spec"]["template"]
     status = running(ready=True, container="gateway") | {"phase": "Running", "podIP": f"10.1.0.{number}"}
     pod = f"{name}-llmgateway-{number}"
     await cluster.pod(status, name=pod, labels=GATEWAY | label)
-    annotations = dict(template.get("annotations") or {})
-    await cluster.user.patch_merge(PODS, NAMESPACE, pod, {"metadata": {"annotations": annotations}})
+    metadata = {"annotations": template["metadata"]["annotations"]}
+    spec = {"volumes": template["spec"]["volumes"]}
+    await cluster.user.patch_merge(PODS, NAMESPACE, pod, {"metadata": metadata, "spec": spec})
     scaler = running(ready=True, container="scaler") | {"phase": "Running", "podIP": "10.1.1.1"}
     await cluster.pod(scaler, name=f"{name}-llmgateway-scaler-1", labels=SCALER | label)
     answers(cluster, name, number=number)

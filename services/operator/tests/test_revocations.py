@@ -1,11 +1,15 @@
 """Keys that their owner has taken away stop working, whatever keeps the new ones from the gateway."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 from cluster import NAMESPACE
 from noctaya_operator.kinds import LLM_GATEWAYS
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import CONFIGMAPS, SECRETS
 from noctaya_operator.object_names import documents_ref
+from noctaya_operator.observe.key_files import OwnKeyFiles
+from noctaya_operator.observe.poller import ErrorStatus
 from noctaya_operator.render import shards
 from shared import document
 from world import World, simulated
@@ -74,11 +78,63 @@ async def test_keys_that_are_deleted_under_a_running_gateway_stop_working(left):
         await assert_closed(world, "entry key of Secret old")
 
 
+@pytest.mark.parametrize("secret", ["missing", "empty"])
 @simulated
-async def test_a_missing_key_of_the_engine_is_named():
+async def test_an_unusable_key_of_the_engine_is_named_and_the_old_pod_answers(secret):
     async with World() as world:
-        await world.create(endpoint={"engineKeyRef": {"name": "engine", "key": "key"}})
-        await assert_closed(world, "entry key of Secret engine")
+        world.put_secret("empty", {"key": ""})
+        await protect(world)
+        await world.change(endpoint={"engineKeyRef": {"name": secret, "key": "key"}})
+        await world.settle(200)
+        assert (await world.ask(key=OLD)).ok
+        assert f"entry key of Secret {secret}" in world.message("Protected")
+
+
+@simulated
+async def test_a_pod_is_asked_about_its_keys_again_after_an_error(monkeypatch):
+    async with World() as world:
+        await protect(world)
+        with monkeypatch.context() as patch:
+            patch.setattr(OwnKeyFiles, "_get", AsyncMock(side_effect=ErrorStatus("status 503")))
+            await world.settle(70)
+        world.state.remove(SECRETS, Key(NAMESPACE, "old"))
+        await assert_closed(world, "entry key of Secret old")
+
+
+@simulated
+async def test_a_second_rotation_gets_its_own_grace_which_further_edits_do_not_extend():
+    async with World() as world:
+        await protect(world, scaling={"drainTimeout": "600s", "min": 1})
+        draining = world.ask(key=OLD, seconds=400)
+        await world.settle(5)
+        await world.change(endpoint=keys("new"))
+        await world.settle(150)
+        assert world.condition("Protected") == ("False", "KeysPending")
+
+        world.put_quota({"pods": "0"})
+        await world.change(endpoint=keys("third"))
+        await world.settle(80)
+        assert (await world.ask(key=NEW)).ok
+
+        await world.change(endpoint=keys("fourth"))
+        await world.settle(70)
+        assert not (await world.ask(key=NEW, patience=5)).ok
+        assert (await draining).ok
+
+
+@simulated
+async def test_keys_that_the_shared_pods_mount_already_wait_for_no_rollout():
+    async with World() as world:
+        await protect(world, shared=True, scaling={"min": 1})
+        await world.create("neighbour", labels=MEMBER, endpoint=keys("new"))
+        await world.settle(60)
+        world.put_quota({"pods": "0"})
+        await world.create("stuck", labels=MEMBER, endpoint=keys("third"))
+        await world.settle(30)
+        await world.change(endpoint=keys("new"))
+        await world.settle(60)
+        assert (await world.ask(key=NEW)).ok
+        assert world.condition("Protected") == ("True", "OwnKeys")
 
 
 @pytest.mark.parametrize("shared", [False, True])
@@ -134,5 +190,10 @@ async def test_a_config_map_that_cannot_be_written_holds_up_no_other():
         await world.create(other, labels=MEMBER)
         await world.settle(30)
         await world.change(endpoint=keys("new"))
-        await assert_closed(world, "entry key of Secret new")
+        await assert_rotated(world)
+        assert taken in world.the(LLM_GATEWAYS, "shared")["status"]["conditions"][0]["message"]
         assert world.the(CONFIGMAPS, taken)["data"] == {"owner": "someone else"}
+
+        world.state.remove(CONFIGMAPS, Key(NAMESPACE, taken))
+        await world.settle(60)
+        assert world.the(LLM_GATEWAYS, "shared")["status"]["conditions"][0]["status"] == "True"

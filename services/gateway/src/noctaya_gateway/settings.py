@@ -80,7 +80,7 @@ class GatewaySettings(BaseSettings, ServiceSettings):
     )
     wait_for_keys: bool = Field(
         False,
-        description="true starts without usable key files, and answers 503 until they are there",
+        description="true starts without a usable file of client keys, and answers 503 until it is there",
     )
     refuse_web_pages: bool = Field(
         False,
@@ -160,9 +160,9 @@ class GatewaySettings(BaseSettings, ServiceSettings):
     @model_validator(mode="after")
     def _keys_usable(self) -> GatewaySettings:
         """Of many services one whose keys can't be read refuses its requests, and the others don't notice."""
-        if self.services_dir is None and not self.wait_for_keys:
+        if self.services_dir is None:
             with _named(names.ENV_CLIENT_API_KEY_FILE):
-                if self.client_api_key_file is not None:
+                if self.client_api_key_file is not None and not self.wait_for_keys:
                     require_usable(WatchedFile(self.client_api_key_file, parse_keys, None))
             with _named(names.ENV_ENGINE_API_KEY_FILE):
                 if self.engine_api_key_file is not None:

@@ -130,12 +130,6 @@ async def test_a_gateway_that_waits_for_its_keys_is_ready_and_closed(start: Star
     assert [(await rig.gateway.ask(headers=headers)).status for headers in ([], [WEB])] == [401, 200]
 
 
-async def test_a_gateway_can_wait_for_the_key_of_its_engine(start: Start, tmp_path: Path) -> None:
-    rig = await start(NOCTAYA_ENGINE_API_KEY_FILE=str(tmp_path / "later"), NOCTAYA_WAIT_FOR_KEYS="true")
-    assert (await rig.gateway.ask(b"GET", b"/readyz", body=None)).status == 200
-    assert (await rig.gateway.ask()).status == 503
-
-
 async def test_a_new_gateway_starts_with_the_valid_lines(start: Start, tmp_path: Path) -> None:
     path = keys(tmp_path, "\ufeffsk-web name=web # ours\r\n#team-b\r\n# sk-old\r\nsk-batch rpm=fast\r\n")
     rig = await start(NOCTAYA_CLIENT_API_KEY_FILE=path)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
@@ -89,8 +88,7 @@ class GatewayReconciler:
             # The edit may have been meant to stop the prompts to a provider.
             for name in documents.remote_models() | documents.unwritten_remote_models():
                 documents.put(name + REMOTE, {}, urgent=True)
-            with suppress(PlanError, StepFailed):  # the next pass tries again
-                await documents.flush(partial(self.courier.write, stored))
+            await documents.flush(partial(self.courier.write, stored))
             return await self._refused(stored, StepReason.INVALID_SPEC, why)
         gateway = with_allowed_metadata(gateway, self.defaults.allowed_metadata_keys)
         grace_left = self._grace_left(key, gateway)
@@ -240,6 +238,9 @@ class GatewayReconciler:
     def _status(self, stored: Object, gateway: LLMGateway, refusal: PodRefusal | None) -> LLMGatewayStatus:
         key = key_of(stored)
         documents = self.gateways.documents(key)
+        failure = documents.failure
+        if failure and (isinstance(failure, PlanError) or not failure.error.transient):
+            return refused_status(stored, failure.reason, str(failure), now=self.now())
         served = sum(len(summary.services) for summary in documents.summaries())
         remote = len(documents.remote_models())
         refused = {shown(name): why for name, why in _refused_remote_models(gateway, documents).items()}

@@ -13,7 +13,7 @@ from noctaya_operator.cluster.conditions import Verdict, failure_of, find_condit
 from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.kube.objects import key_of, labels_of
 from noctaya_operator.kube.pods import finished, is_ready
-from noctaya_operator.plan.keys import LOCKED, ClientKeys, volume_reference
+from noctaya_operator.plan.keys import ENGINE_KEY_VOLUME, LOCKED, ClientKeys, volume_reference
 from noctaya_operator.render.document import key_files
 
 FORMER_KEYS_GRACE: Final = 120.0
@@ -34,7 +34,7 @@ def protection(facts: FrontendFacts) -> Verdict:
     elif _no_pod_started(facts):
         message += ", but no gateway Pod has started with it"
     else:
-        return Verdict(keys.authentication is not None, keys.reason, message)
+        return Verdict(keys.authentication is not None, keys.reason, message + _engine_key_note(facts))
     return Verdict(False, ProtectionReason.KEYS_PENDING, message)
 
 
@@ -42,7 +42,7 @@ def unreadable_keys(facts: FrontendFacts) -> Verdict | None:
     """Name the Secrets for whose sake the service's gateway refuses requests."""
     reason = ObservationReason.KEY_FILE_UNREADABLE
     if former_keys_grace_left(facts) == 0:
-        message = f"requests fail until new gateway Pods have started with {_entries(facts, 'and')}"
+        message = f"requests with the new keys fail until the gateway Pods have {_entries(facts, 'and')}"
         return Verdict(True, reason, message)
     is_shared = facts.plan.placement.name is not None
     is_refused = facts.membership.keys_unreadable if is_shared else facts.own_keys_unreadable
@@ -65,10 +65,28 @@ def former_keys_grace_left(facts: FrontendFacts) -> float | None:
     if not (has_former or facts.plan.placement.keys_pending or _no_pod_started(facts)):
         return None
     condition = find_condition(facts.status.conditions, ConditionType.PROTECTED)
-    if condition is None or condition.reason != ProtectionReason.KEYS_PENDING:
+    if condition is None or condition.reason != ProtectionReason.KEYS_PENDING or rotation_begins(facts):
         return FORMER_KEYS_GRACE
     waited = facts.now - datetime.fromisoformat(condition.last_transition_time)
     return max(0.0, FORMER_KEYS_GRACE - waited.total_seconds())
+
+
+def rotation_begins(facts: FrontendFacts) -> bool:
+    """Tell whether this pass replaces keys that had reached every ready Pod of the own gateway."""
+    former = facts.status.authentication
+    wanted = facts.plan.keys.authentication
+    if former is None or wanted is None or former.secret_ref == wanted.secret_ref:
+        return False
+    mounted = [volume_reference(pod["spec"]) for pod in filter(is_ready, facts.gateway_pods)]
+    return bool(mounted) and all(reference == former.secret_ref for reference in mounted)
+
+
+def _engine_key_note(facts: FrontendFacts) -> str:
+    """Name the engine's key while a gateway Pod may be waiting for it."""
+    for pod in facts.gateway_pods:
+        if not is_ready(pod) and (key := volume_reference(pod["spec"], ENGINE_KEY_VOLUME)):
+            return f"; a gateway Pod that needs entry {key.key} of Secret {key.name} is not ready"
+    return ""
 
 
 def _entries(facts: FrontendFacts, conjunction: str) -> str:

@@ -7,6 +7,7 @@ store what was written, so a new operator leaves a service's files alone until i
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -34,6 +35,8 @@ from noctaya_operator.render.shards import (
     without_growth,
     without_room,
 )
+
+log = logging.getLogger(__name__)
 
 DELIVERY_TIMEOUT: Final = 60.0
 """Seconds after which documents count as delivered to a Pod that can't be asked; no kubelet needs longer."""
@@ -161,6 +164,8 @@ class Documents:
         self._changes: dict[str, Files] = {}
         self.unplaced: dict[str, Files] = {}
         """The files of services whose variants wait for room. Each write tries them again."""
+        self.failure: PlanError | StepFailed | None = None
+        """Why the last write left out a ConfigMap."""
         self._urgent: set[str] = set()
         self._written_at = -MAX_WRITE_INTERVAL
         self._pause = MIN_WRITE_INTERVAL
@@ -275,14 +280,15 @@ class Documents:
     async def flush(self, write: Callable[[ObjectRef, dict[str, str]], Awaitable[None]]) -> None:
         """Write the changed ConfigMaps if that is due. The pause doubles while changes keep coming.
 
-        Raises the first error of `write`, after the other ConfigMaps have been written.
+        One that can't be written holds up no other, and is tried again after the pause.
         """
         if not self._changes or self.seconds_until_write() > 0:
             return
         pending: dict[int, dict[str, Files]] = {}
         for service, files in (self.unplaced | self._changes).items():
             pending.setdefault(shard_of(service), {})[service] = files
-        failures = []
+        is_retry = self.failure is not None
+        self.failure = None
         for shard, changes in sorted(pending.items()):
             before = self._data(shard)
             placed = dict(changes)
@@ -294,7 +300,11 @@ class Documents:
                 if data != before:
                     await write(documents_ref(self._gateway, shard), data)
             except (PlanError, StepFailed) as failure:
-                failures.append(failure)
+                log.warning("LLMGateway %s can't write its documents: %s", self._gateway, failure)
+                self.failure = failure
+                self._changes = changes | self._changes
+                if is_retry:
+                    self._urgent -= changes.keys()
                 continue
             new = [name for name in placed if before.get(f"{name}.{DOCUMENT}") != placed[name].get(DOCUMENT)]
             self.delivery.wrote(shard, revision_of(shard, data), new, now=loop_time())
@@ -304,8 +314,6 @@ class Documents:
                     del self._changes[service]
                     self._urgent.discard(service)
         self._outdate_borrowers()
-        if failures:
-            raise failures[0]
         busy = loop_time() - self._written_at < 2 * self._pause
         self._pause = min(MAX_WRITE_INTERVAL, 2 * self._pause) if busy else MIN_WRITE_INTERVAL
         self._written_at = loop_time()

@@ -84,13 +84,16 @@ class OwnKeyFiles(Poller[_OwnGateway]):
 
     async def _poll(self, service: Key, gateway: _OwnGateway) -> None:
         urls = set(gateway.urls)
+        answered: set[str] = set()
         while True:
             entries: list[ListedService] = []
             for url in sorted(urls):
                 try:
                     entries += parse_service_list(await self._get(url)).services
+                    answered.add(url)
                 except (ErrorStatus, NotAServiceList):
-                    urls.remove(url)  # an old gateway passes the request on, which could keep its model awake
+                    if url not in answered:
+                        urls.remove(url)  # an old gateway passes the request on, which keeps its model awake
                 except Unanswered:
                     continue
             unreadable = all(entry.problem for entry in entries) if entries else bool(gateway.unreadable)

@@ -20,6 +20,7 @@ from noctaya_operator.plan.accelerators import HOST_MOUNTS
 from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME
 from noctaya_operator.render.metadata import MARKS, SAFE_VOLUMES
 from noctaya_operator.render.pod_parts import CACHE_VOLUME
+from noctaya_operator.render.shared_gateway import keys_in
 from noctaya_operator.room.pods import (
     DEFAULT_SCHEDULER,
     amounts_of,
@@ -93,6 +94,8 @@ def keep_pod(obj: Object) -> Object:
     key_volumes = (CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME)
     if keys := [entry for entry in volumes if isinstance(entry, dict) and entry.get("name") in key_volumes]:
         kept["spec"]["volumes"] = keys
+    if names.ANNOTATION_KEY_FILES in annotations:
+        kept["spec"]["keyFiles"] = sorted(keys_in(spec))
     if names.LABEL_RUNTIME in labels_of(obj) and (paths := _own_host_paths(spec)):
         kept["spec"]["ownHostPaths"] = paths
     if claims := spec.get("resourceClaims"):
@@ -256,7 +259,6 @@ _NOTICES: Final = (
     names.ANNOTATION_RUNNING_ENGINE,
     names.ANNOTATION_RUNNING_REPLICAS,
     names.ANNOTATION_SERVICE_DOCUMENTS,
-    names.ANNOTATION_KEY_FILES,
     names.ANNOTATION_STANDBY_POLICY,
     names.ANNOTATION_POD_DELETION_COST,
     names.ANNOTATION_REVISION,

@@ -280,8 +280,9 @@ class Mounted(NamedTuple):
 def api_key(volume: str, path: str, variable: str, ref: SecretKeyRef | EngineKeyRef) -> Mounted:
     """The API keys of clients, or the engine's."""
     file = names.CLIENT_API_KEY_FILE_NAME
-    # If a required Secret or its entry is deleted, the kubelet leaves the old keys in a running Pod.
-    return Mounted(secret_volume(volume, ref.name, {ref.key: file}, optional=True), path, {variable: file})
+    # A required Secret that is missing leaves the former keys in force. Only those of clients must end.
+    source = secret_volume(volume, ref.name, {ref.key: file}, optional=path == names.CLIENT_AUTH_DIR)
+    return Mounted(source, path, {variable: file})
 
 
 def demand_token(secret: ObjectRef) -> Mounted:

@@ -133,7 +133,7 @@ def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, li
     overlap = REPLACED + LAME_DUCK + math.ceil(scaling.drain_timeout.seconds)
     if not plan.aggregated and plan.cooldown_seconds < overlap:
         env[names.ENV_PREDECESSOR_DRAIN] = f"{overlap}s"
-    if endpoint.authentication or endpoint.engine_key_ref:
+    if endpoint.authentication:
         # A Pod that did not start for lack of its keys would leave the former ones in force.
         env[names.ENV_WAIT_FOR_KEYS] = "true"
     mounted = list(_mounted(plan))

@@ -13,7 +13,7 @@ from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_core.manifests.preflight import secret_reference_problem
 
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.kube.objects import Object, annotations_of
+from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import is_ready, template_of
 from noctaya_operator.object_names import GatewayNames, ObjectRef, shared_labels, shared_selector
 from noctaya_operator.render import Rendered, security
@@ -72,13 +72,17 @@ def render_shard(ref: ObjectRef, gateway: str, data: Mapping[str, str]) -> Objec
 
 
 def keys_digest(keys: Iterable[str]) -> str:
-    """The value of the Pod annotation that identifies the mounted keys."""
+    """The value of the Pod annotation that identifies the mounted keys to earlier releases."""
     return hashlib.sha256("\n".join(sorted(keys)).encode()).hexdigest()[:16]
 
 
 def mounted_keys(deployment: Object | None) -> frozenset[str]:
     """The keys of Secrets that a gateway's Deployment has its Pods mount."""
-    spec = template_of(deployment).get("spec") or {}
+    return keys_in(template_of(deployment).get("spec") or {})
+
+
+def keys_in(spec: Object) -> frozenset[str]:
+    """The keys of Secrets that a shared gateway's Pod with this spec mounts."""
     sources = [
         source
         for volume in spec.get("volumes") or ()
@@ -92,9 +96,9 @@ def mounted_keys(deployment: Object | None) -> frozenset[str]:
 
 def has_keys(gateway: str, deployment: Object | None, pods: Iterable[Object], keys: Iterable[str]) -> bool:
     """Tell whether every ready Pod of an LLMGateway mounts these keys of Secrets."""
-    needed, mounted = _mounted_singly(gateway, keys), mounted_keys(deployment)
-    digests = {annotations_of(pod).get(names.ANNOTATION_KEY_FILES) for pod in filter(is_ready, pods)}
-    return not needed or (needed <= mounted and digests <= {keys_digest(mounted)})
+    needed = _mounted_singly(gateway, keys)
+    in_pods = (needed.issubset(pod["spec"].get("keyFiles", ())) for pod in filter(is_ready, pods))
+    return not needed or (needed <= mounted_keys(deployment) and all(in_pods))
 
 
 def keys_to_mount(gateway: LLMGateway, deployment: Object | None, needed: Set[str]) -> Set[str]:

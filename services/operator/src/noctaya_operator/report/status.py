@@ -45,7 +45,7 @@ from noctaya_operator.judge.activation_record import recent
 from noctaya_operator.judge.admission import PodRefusal
 from noctaya_operator.judge.failed_start import in_force
 from noctaya_operator.judge.prewarm import prewarm_failure, with_progress
-from noctaya_operator.judge.protection import protection, unreadable_keys
+from noctaya_operator.judge.protection import protection, rotation_begins, unreadable_keys
 from noctaya_operator.judge.standby import describe, ready_phase, reason_of, waits_for_device
 from noctaya_operator.kube.objects import Object, deleting, generation_of
 from noctaya_operator.plan.download import JobState
@@ -172,11 +172,12 @@ def refused(facts: FrontendFacts, outcome: Outcome, error: PlanError | StepFaile
 def _with_frontend(status: LLMServiceStatus, facts: FrontendFacts, outcome: Outcome) -> LLMServiceStatus:
     """The status with what also holds for a refused service: keys, gateway, replicas, pauses and turns."""
     plan, protected = facts.plan, protection(facts)
-    # The time of KeysPending counts from its own beginning, though NoKeys before it was False too.
+    # The time of KeysPending counts from the change of keys, though the condition was False before it too.
+    lasting = None if rotation_begins(facts) else protected.reason
     before = [
         condition
         for condition in status.conditions
-        if condition.type != ConditionType.PROTECTED or condition.reason == protected.reason
+        if condition.type != ConditionType.PROTECTED or condition.reason == lasting
     ]
     verdicts = {
         ConditionType.KEPT: _kept(facts, outcome),
