@@ -21,14 +21,7 @@ from noctaya_operator.defaults import Defaults, Images
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.listwatch import Timing
 from noctaya_operator.kube.objects import Object, owner_reference
-from noctaya_operator.kube.resources import (
-    DEPLOYMENTS,
-    ENDPOINT_SLICES,
-    EVENTS,
-    JOBS,
-    PODS,
-    Resource,
-)
+from noctaya_operator.kube.resources import DEPLOYMENTS, ENDPOINT_SLICES, EVENTS, JOBS, PODS, Resource
 from noctaya_operator.marker import POLL_INTERVAL
 from noctaya_operator.observe.poller import Unanswered
 from noctaya_operator.operator import Operator
@@ -81,9 +74,9 @@ class Cluster:
         self.clock_error = timedelta(0)
         self.protect_work = True
         self.timing: Timing | None = None
-        self._defaults = Defaults(images=images, gateway_replicas=gateways)
+        self._defaults = Defaults(images=images, gateway_replicas=gateways, single_tenant=single_tenant)
         self._namespaces = namespaces
-        self._turns = {"turns": turns, "single_tenant": single_tenant}
+        self._turns = turns
         self._stack = AsyncExitStack()
 
     async def __aenter__(self) -> Self:
@@ -108,7 +101,7 @@ class Cluster:
             timing=self.timing,
             fetch=self._fetch,
             protect_work=self.protect_work,
-            **self._turns,
+            turns=self._turns,
         )
         work = operator.work(watched_until=watched_until)
         tasks = [asyncio.create_task(operator.follow()), asyncio.create_task(work)]

@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import replace
+from datetime import datetime
 from typing import Any
 
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_core.pod_template.engine import Allow
+from noctaya_operator.decide.weights import WeightsDecision, decide_weights
 from noctaya_operator.defaults import Defaults, Images, PodTemplates
+from noctaya_operator.facts.facts import Facts
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.autoscaling import usual_autoscaling
 from noctaya_operator.plan.prewarm import NO_PRECEDENT, Precedent
@@ -150,3 +153,29 @@ def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> Object:
         both = isinstance(value, Mapping) and isinstance(result.get(key), Mapping)
         result[key] = merged(result[key], value) if both else deepcopy(value)
     return result
+
+
+def weights_decision(
+    planned: ServicePlan,
+    *,
+    now: datetime,
+    job: Object | None = None,
+    claim: Object | None = None,
+    backend: Object | None = None,
+    serving: int = 0,
+    busy: bool = False,
+    growing: frozenset[str] = frozenset(),
+) -> WeightsDecision:
+    """Decide about the weights of a service that has these objects."""
+    own = planned.names
+    deployment = (backend or {}) | {"status": {"replicas": int(busy), "readyReplicas": serving}}
+    present = {own.prewarm_job: job, own.cache_claim: claim, own.backend: deployment}
+    facts = Facts(
+        now=now,
+        service=planned.service.manifest(),
+        plan=planned,
+        objects={ref: obj for ref, obj in present.items() if obj is not None},
+        growing_classes=growing,
+        demand_token="",
+    )
+    return decide_weights(facts, planned, None)

@@ -10,8 +10,8 @@ import pytest
 from noctaya_kit import closed_port
 from noctaya_kit.listener import stream_server
 from noctaya_operator.kube.objects import Key
-from noctaya_operator.observe.poller import CONCURRENCY, Unanswered, fetch_from_pod
-from noctaya_operator.observe.progress_poller import ProgressPoller, progress_url
+from noctaya_operator.observe.poller import CONCURRENCY, Unanswered, fetch_from_pod, pod_url
+from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_service.process.supervisor import Supervisor
 
 OK = b"HTTP/1.1 200 OK\r\ncontent-length: %d\r\n\r\n%s"
@@ -82,8 +82,8 @@ async def test_nobody_listening_is_no_answer() -> None:
 
 
 def test_an_address_of_ipv6_goes_into_brackets() -> None:
-    assert progress_url("10.0.0.7") == "http://10.0.0.7:8080/progress"
-    assert progress_url("fd00::7") == "http://[fd00::7]:8080/progress"
+    assert pod_url("10.0.0.7", 8080, "/progress") == "http://10.0.0.7:8080/progress"
+    assert pod_url("fd00::7", 8080, "/progress") == "http://[fd00::7]:8080/progress"
 
 
 @pytest.mark.looptime

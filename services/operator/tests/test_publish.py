@@ -32,7 +32,7 @@ def server() -> FakeApiServer:
 async def writer(server: FakeApiServer) -> AsyncIterator[StatusWriter]:
     client = server.direct_client()
     reflector = Reflector(client, LLM_SERVICES)
-    yield StatusWriter(client, reflector, LLM_SERVICES, metrics=OperatorMetrics(CollectorRegistry()))
+    yield StatusWriter(client, reflector, metrics=OperatorMetrics(CollectorRegistry()))
 
 
 def stored(server: FakeApiServer) -> Object:
@@ -68,10 +68,9 @@ async def test_l11_a_status_that_was_decided_from_older_facts_is_not_written(
     server: FakeApiServer, writer: StatusWriter, part: str
 ) -> None:
     stale = stored(server)
-    subresource = "status" if part == "status" else None
-    await server.direct_client().patch_merge(
-        LLM_SERVICES, "team", "chat", {part: {"x": 1}}, subresource=subresource
-    )
+    client = server.direct_client()
+    write = client.update_status if part == "status" else client.replace
+    await write(stale | {part: {"x": 1}})
     changed = stored(server)
     with pytest.raises(Conflict):
         await writer.publish(stale, phase("Ready"))

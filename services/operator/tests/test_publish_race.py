@@ -13,7 +13,7 @@ from noctaya_operator import kinds
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.answers import MAX_AGE, Answers
-from noctaya_operator.kube.objects import Key, Object
+from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.reflector import Reflector
 from noctaya_operator.kube.resources import SERVICES, Resource
 from noctaya_operator.metrics import OperatorMetrics
@@ -80,7 +80,7 @@ async def test_a_service_that_is_gone_before_our_answer_came_is_gone() -> None:
     server.put(raw_service())
     reflector = Reflector(server.direct_client(), LLM_SERVICES)
     client: Any = LateAnswers(server, reflector, LLM_SERVICES)
-    writer = StatusWriter(client, reflector, LLM_SERVICES, metrics=OperatorMetrics(CollectorRegistry()))
+    writer = StatusWriter(client, reflector, metrics=OperatorMetrics(CollectorRegistry()))
     async with followed(reflector):
         stored = reflector.cache.get(KEY)
         assert stored is not None
@@ -92,7 +92,7 @@ async def test_an_object_that_is_gone_before_our_answer_came_is_made_anew() -> N
     server = FakeApiServer(kinds.ALL)
     reflector = Reflector(server.direct_client(), SERVICES)
     client: Any = LateAnswers(server, reflector, SERVICES)
-    live = LiveObjects(client, {SERVICES: reflector}, keep=lambda obj: obj)
+    live = LiveObjects(client, {SERVICES: reflector})
     ref = ObjectRef(resource=SERVICES, key=KEY)
     metadata = {"name": KEY.name, "namespace": KEY.namespace}
     async with followed(reflector):
@@ -103,12 +103,12 @@ async def test_an_object_that_is_gone_before_our_answer_came_is_made_anew() -> N
 
 def test_an_answer_that_the_watch_never_shows_is_believed_for_a_while() -> None:
     now = 0.0
-    answers: Answers[str] = Answers(clock=lambda: now)
-    answer = {"metadata": {"uid": "1", "resourceVersion": "7"}}
-    answers.keep("chat", answer, shown=None)
-    assert answers.get("chat") is answer
+    answers = Answers(Reflector(FakeApiServer().direct_client(), SERVICES), clock=lambda: now)
+    answer = {"metadata": {"name": "chat", "uid": "1", "resourceVersion": "7"}}
+    answers.keep(answer)
+    assert answers.newest(key_of(answer)) is answer
     now = MAX_AGE + 1
-    assert answers.get("chat") is None
+    assert answers.newest(key_of(answer)) is None
 
 
 @contextlib.asynccontextmanager
@@ -127,7 +127,7 @@ async def test_a_change_the_watch_showed_before_our_answer_came_is_not_missed() 
     server.put(raw_service())
     reflector = Reflector(server.direct_client(), LLM_SERVICES)
     client: Any = OvertakenAnswers(server, reflector)
-    writer = StatusWriter(client, reflector, LLM_SERVICES, metrics=OperatorMetrics(CollectorRegistry()))
+    writer = StatusWriter(client, reflector, metrics=OperatorMetrics(CollectorRegistry()))
     async with followed(reflector):
         stored = reflector.cache.get(KEY)
         assert stored is not None

@@ -13,7 +13,7 @@ from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import DEPLOYMENTS
 from noctaya_operator.report import notices
-from noctaya_operator.report.update_notice import update_hold
+from noctaya_operator.report.notices import update_hold
 from shared import document
 from updates import CRASH, HANGS, Updating, flags, image, served, state
 from world import simulated

@@ -91,7 +91,6 @@ async def serve(
         kube_metrics=metrics,
         tracing=tracing,
         turns=settings.turns,
-        single_tenant=settings.single_tenant,
         protect_work=settings.protect_work,
     )
     elector = _elector(settings, client, operator, metrics, now=clock.now)

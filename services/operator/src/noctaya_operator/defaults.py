@@ -69,7 +69,7 @@ class Defaults:
 
     images: Images = Images()
     gateway_replicas: int = 1
-    """Gateways of each service; 0 counts as 1."""
+    """Gateways of each service."""
     gateway_operations_port: int = 0
     """Port of all gateways for `/metrics` and `/noctaya/*`; 0 leaves them on the client port."""
     tracing: tuple[tuple[str, str], ...] = ()
@@ -83,22 +83,9 @@ class Defaults:
     ipv6: bool = False
     """Whether Services get IPv6 addresses, as the API server's Service has."""
     single_tenant: bool = False
-    """Whether all namespaces are one tenant when models on standby take turns."""
+    """Whether all namespaces are one tenant when models take turns."""
     namespace: str = DEFAULT_NAMESPACE
     """The operator's own, for objects that belong to a runtime."""
     allowed_metadata_keys: tuple[str, ...] = ("*",)
     """Patterns for the keys of `spec.commonMetadata` that reach objects."""
     pod_templates: PodTemplates = field(default_factory=PodTemplates)
-
-    def __post_init__(self) -> None:
-        """Raises ValueError when no Deployment could have that many replicas."""
-        if not 0 <= self.gateway_replicas <= MAX_INT32:
-            raise ValueError(
-                f"the number of gateway replicas must lie between 0 and {MAX_INT32}, "
-                f"not be {self.gateway_replicas}"
-            )
-
-    @property
-    def gateways(self) -> int:
-        """Gateways of each service, at least one."""
-        return max(1, self.gateway_replicas)

@@ -11,7 +11,7 @@ import logging
 import math
 from collections import defaultdict
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
@@ -20,23 +20,21 @@ from noctaya_api import names
 from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.decide.marks import NEVER, is_marked, mark_changes, volume_changes, works_until
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
+from noctaya_operator.kube.backoff import wait_at_most
 from noctaya_operator.kube.errors import ApiError
 from noctaya_operator.kube.objects import (
     Key,
     Object,
     condition_holds,
+    deleted_at,
     deleting,
     key_of,
     labels_of,
-    metadata_of,
-    time_of,
 )
 from noctaya_operator.kube.pods import active, address_of, is_ready
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS, SERVICES
-from noctaya_operator.object_names import ObjectNames
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches, service_of
-from noctaya_operator.plan.autoscaling import asked_gateway
 from noctaya_operator.plan.move import shared_target
 
 log = logging.getLogger(__name__)
@@ -56,29 +54,23 @@ _INDEX: Final = "marker"
 _AWAKE, _MARKED = "awake", "marked"
 
 
+@dataclass
 class Marker:
     """Sets and removes the marks of all Pods. Unless `enabled`, it asks no gateway and only removes marks."""
 
-    def __init__(
-        self,
-        caches: Caches,
-        activity: ActivityPoller,
-        writer: ObjectWriter,
-        *,
-        now: Callable[[], datetime],
-        enabled: bool,
-    ) -> None:
-        self._caches = caches
-        self._activity = activity
-        self._writer = writer
-        self._now = now
-        self._enabled = enabled
+    caches: Caches
+    activity: ActivityPoller
+    writer: ObjectWriter
+    now: Callable[[], datetime]
+    enabled: bool
+
+    def __post_init__(self) -> None:
         self._changed = asyncio.Event()
-        activity.subscribe(lambda _pod: self._changed.set())
+        self.activity.subscribe(lambda _pod: self._changed.set())
         for resource, index in _INDEXES.items():
-            caches.reflectors[resource].add_index(_INDEX, index)
+            self.caches.reflectors[resource].cache.add_index(_INDEX, index)
         for resource in (*_INDEXES, SCALED_OBJECTS):
-            caches.reflectors[resource].subscribe(lambda _old, _new: self._changed.set())
+            self.caches.reflectors[resource].subscribe(lambda _old, _new: self._changed.set())
 
     async def run(self) -> None:
         """Keep the marks up to date until cancelled."""
@@ -87,28 +79,26 @@ class Marker:
                 self._changed.clear()
                 services = self._awake()
                 wait = await self._round(services)
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(wait):
-                        await self._changed.wait()
+                await wait_at_most(wait, self._changed)
                 await asyncio.sleep(max(BATCH_DELAY, len(services) / SERVICES_PER_SECOND))
         finally:
-            await self._activity.close()
+            await self.activity.close()
 
     def _awake(self) -> set[Key]:
         """Find the services that have or want a replica, or that download. No other has requests."""
         found = set[Key]()
-        for resource in _INDEXES if self._enabled else ():
-            for obj in self._caches.reflectors[resource].cache.by_index(_INDEX, _AWAKE):
+        for resource in _INDEXES if self.enabled else ():
+            for obj in self.caches.reflectors[resource].cache.by_index(_INDEX, _AWAKE):
                 found.add(key_of(obj) if resource == LLM_SERVICES else service_of(obj) or key_of(obj))
         # Pods can outlive their service, for good if it was deleted without its dependents.
-        return {service for service in found if self._caches.get(LLM_SERVICES, service)}
+        return {service for service in found if self.caches.get(LLM_SERVICES, service)}
 
     async def _round(self, services: set[Key]) -> float | None:
         """Write the marks that are due; return the seconds after which time alone changes a mark."""
-        now, pods = self._now().timestamp(), self._caches.reflectors[PODS].cache
+        now, pods = self.now().timestamp(), self.caches.reflectors[PODS].cache
         gateways = {service: self._gateways(service) for service in services}
         polled = {key_of(pod): pod for found in gateways.values() for pod in found if active(pod)}
-        self._activity.follow((), polled.values(), interval=POLL_INTERVAL)
+        self.activity.follow((), polled.values(), interval=POLL_INTERVAL)
         ends: dict[Key, float] = defaultdict(lambda: NEVER)
         ends |= {key_of(pod): NEVER for pod in pods.by_index(_INDEX, _MARKED)}
         for service in services:
@@ -119,10 +109,10 @@ class Marker:
             # Karpenter ignores the marks of a terminating Pod.
             if (pod := pods.get(key)) is None or deleting(pod):
                 continue
-            changes = mark_changes(pod, working=end > now) | (volume_changes(pod) if self._enabled else {})
+            changes = mark_changes(pod, working=end > now) | (volume_changes(pod) if self.enabled else {})
             try:
                 if changes:
-                    await self._writer.annotate_pod(key, changes)
+                    await self.writer.annotate_pod(key, changes)
             except ApiError as error:
                 log.warning("the marks for node autoscalers are not written on Pod %s: %s", key, error)
                 times.append(now + RETRY_AFTER)
@@ -130,23 +120,16 @@ class Marker:
 
     def _gateways(self, service: Key) -> list[Object]:
         """Find the gateway Pods that may have requests of a service: its own, and an LLMGateway's."""
-        named, caches = ObjectNames(service=service.name, namespace=service.namespace), self._caches
-        pods = [pod for pod in caches.of_service(PODS, service) if names.LABEL_GATEWAY in labels_of(pod)]
-        reached = shared_target(caches.get(SERVICES, named.public_service.key))
-        asked = asked_gateway(caches.get(SCALED_OBJECTS, named.scaled_object.key))
-        for name in filter(None, {reached, asked}):
-            pods += caches.of_gateway(PODS, Key(service.namespace, name), label=names.LABEL_GATEWAY)
-        return list(filter(address_of, pods))
+        reached = shared_target(self.caches.get(SERVICES, service))
+        return list(filter(address_of, self.caches.gateways_of(service, reached)))
 
     def _work_of(self, service: Key, gateways: list[Object]) -> Mapping[Key, float]:
         """Find the time up to which each Pod works for a service."""
-        named, caches = ObjectNames(service=service.name, namespace=service.namespace), self._caches
+        caches = self.caches
         workers = [pod for pod in caches.of_service(PODS, service) if _is_worker(pod)]
         # KEDA may take a service for active while its engine is on standby.
         resident = any(names.LABEL_STANDBY in labels_of(pod) for pod in workers)
-        demand = not resident and condition_holds(
-            caches.get(SCALED_OBJECTS, named.scaled_object.key), "Active"
-        )
+        demand = not resident and condition_holds(caches.get(SCALED_OBJECTS, service), "Active")
         ends = {}
         heard = unheard = NEVER
         for pod in gateways:
@@ -154,10 +137,10 @@ class Marker:
                 ends[key_of(pod)], heard = end, max(heard, end)
             else:
                 # Marks stay as they are until the gateway has answered, or has ended its last answers.
-                gone = time_of(metadata_of(pod).get("deletionTimestamp"))
+                gone = deleted_at(pod)
                 end = gone.timestamp() if gone else math.inf
                 ends[key_of(pod)], unheard = end if is_marked(pod) else NEVER, max(unheard, end)
-        deployment = caches.get(DEPLOYMENTS, named.backend.key)
+        deployment = caches.get(DEPLOYMENTS, service)
         for pod in workers:
             until = max(heard, unheard) if is_marked(pod) else heard
             ends[key_of(pod)] = works_until(pod, deployment, requests_until=until)
@@ -168,9 +151,9 @@ class Marker:
 
         KEDA's view, `demand`, stands in for a gateway that is out of reach.
         """
-        if not self._activity.heard(gateway):
+        if not self.activity.heard(gateway):
             return None
-        requests = self._activity.requests(service, [gateway], turn_id=None)
+        requests = self.activity.requests(service, [gateway], turn_id=None)
         busy = requests.busy or (requests.incomplete and demand and is_ready(gateway))
         return math.inf if busy else requests.idle_since + LINGER
 

@@ -9,6 +9,7 @@ from noctaya_api import names
 from noctaya_api.conditions import Phase
 from noctaya_api.v1alpha1.llmservice_status import TurnState
 from noctaya_api.v1alpha1.llmservice_usage import UsageAmounts
+from noctaya_core.manifests.readable import mapping
 from noctaya_service.process.supervisor import Supervisor
 from noctaya_service.usage.ledger import STATES, Totals
 from prometheus_client import CollectorRegistry, Counter, Histogram
@@ -91,149 +92,97 @@ class OperatorMetrics:
 
     def watch_tasks(self, supervisor: Supervisor) -> None:
         """Count the background tasks that failed and started again."""
-        self._registry.register(_Tasks(supervisor))
+        self._registry.register(_AtScrape(partial(supervisor.collect, "noctaya_operator_task_failures")))
 
     def watch_scaled_objects(self, scaled_objects: Cache) -> None:
         """Show which services are paused, so that nobody is alarmed when KEDA does not listen to them."""
-        self._registry.register(_Paused(scaled_objects))
+        self._registry.register(_AtScrape(partial(_paused, scaled_objects)))
 
     def watch_services(self, services: Cache) -> None:
         """Show services by phase, and the progress of downloads, from what is cached at each scrape."""
-        self._registry.register(_Services(services))
+        self._registry.register(_AtScrape(partial(_of_services, services)))
 
     def watch_usage(self, totals: Usages) -> None:
         """Show the time that services have held, saved and waited, as `totals` gives it at each scrape."""
-        self._registry.register(_Usage(totals))
+        self._registry.register(_AtScrape(partial(_usage, totals)))
 
 
-class _Usage(Collector):
-    def __init__(self, totals: Usages) -> None:
-        self._totals = totals
-
-    def describe(self) -> Iterable[Metric]:
-        return [*self._families(), self._held()]
+class _AtScrape(Collector):
+    def __init__(self, compute: Callable[[], Iterable[Metric]]) -> None:
+        self._compute = compute
 
     def collect(self) -> Iterable[Metric]:
-        families = accelerators, accelerators_saved, replicas, replicas_saved, waited = self._families()
-        holding = self._held()
-        for service, totals, rates in self._totals():
-            labels = [service.namespace, service.name]
-            for state, amount in (
-                ("starting", rates.starting),
-                ("awake", rates.idle),
-                ("standby", rates.standby),
-            ):
-                holding.add_metric([*labels, state], amount)
-            for held, saved, seconds in (
-                (accelerators, accelerators_saved, totals.accelerator_seconds),
-                (replicas, replicas_saved, totals.replica_seconds),
-            ):
-                # Whole seconds, so that rounding in the ledger does not show as a fall.
-                for state in STATES:
-                    held.add_metric([*labels, state], int(getattr(seconds, state)))
-                saved.add_metric(labels, int(seconds.saved))
-            waited.add_metric(labels, int(totals.wait_seconds))
-        return [*families, holding]
-
-    def _held(self) -> GaugeMetricFamily:
-        text = "Accelerators held now; a share counts as its part."
-        return GaugeMetricFamily("noctaya_operator_accelerators", text, labels=[*_SERVICE, "state"])
-
-    def _families(self) -> list[CounterMetricFamily]:
-        by_state = (*_SERVICE, "state")
-        return [
-            CounterMetricFamily(f"noctaya_operator_{name}", text, labels=labels)
-            for name, text, labels in (
-                ("accelerator_seconds", "Accelerator time held; a share counts as its part.", by_state),
-                ("accelerator_saved_seconds", "Accelerator time saved against staying on.", _SERVICE),
-                ("replica_seconds", "Time of replicas with a node, also on CPUs.", by_state),
-                ("replica_saved_seconds", "Replica time saved against staying on.", _SERVICE),
-                ("accelerator_wait_seconds", "Time waited for accelerators.", _SERVICE),
-            )
-        ]
+        return self._compute()
 
 
-class _Tasks(Collector):
-    def __init__(self, supervisor: Supervisor) -> None:
-        self._supervisor = supervisor
-
-    def describe(self) -> Iterable[Metric]:
-        return []
-
-    def collect(self) -> Iterable[Metric]:
-        return self._supervisor.collect("noctaya_operator_task_failures")
-
-
-class _Paused(Collector):
-    def __init__(self, scaled_objects: Cache) -> None:
-        self._scaled_objects = scaled_objects
-
-    def describe(self) -> Iterable[Metric]:
-        return [self._family()]
-
-    def collect(self) -> Iterable[Metric]:
-        family = self._family()
-        for obj in self._scaled_objects:
-            if paused_by(obj) and names.LABEL_LLMSERVICE in labels_of(obj):
-                family.add_metric([key_of(obj).namespace, labels_of(obj)[names.LABEL_LLMSERVICE]], 1)
-        return [family]
-
-    def _family(self) -> GaugeMetricFamily:
-        text = "1 for each service whose ScaledObject is paused: KEDA listens to none of them."
-        return GaugeMetricFamily("noctaya_operator_autoscaling_paused", text, labels=list(_SERVICE))
+def _usage(usages: Usages) -> list[Metric]:
+    accelerators = _counter(
+        "accelerator_seconds", "Accelerator time held; a share counts as its part.", "state"
+    )
+    accelerators_saved = _counter("accelerator_saved_seconds", "Accelerator time saved against staying on.")
+    replicas = _counter("replica_seconds", "Time of replicas with a node, also on CPUs.", "state")
+    replicas_saved = _counter("replica_saved_seconds", "Replica time saved against staying on.")
+    waited = _counter("accelerator_wait_seconds", "Time waited for accelerators.")
+    holding = _gauge("accelerators", "Accelerators held now; a share counts as its part.", "state")
+    for service, totals, rates in usages():
+        holding.add_metric([*service, "starting"], rates.starting)
+        holding.add_metric([*service, "awake"], rates.idle)
+        holding.add_metric([*service, "standby"], rates.standby)
+        for held, saved, seconds in (
+            (accelerators, accelerators_saved, totals.accelerator_seconds),
+            (replicas, replicas_saved, totals.replica_seconds),
+        ):
+            # Whole seconds, so that rounding in the ledger does not show as a fall.
+            for state in STATES:
+                held.add_metric([*service, state], int(getattr(seconds, state)))
+            saved.add_metric(service, int(seconds.saved))
+        waited.add_metric(service, int(totals.wait_seconds))
+    return [accelerators, accelerators_saved, replicas, replicas_saved, waited, holding]
 
 
-class _Services(Collector):
-    def __init__(self, services: Cache) -> None:
-        self._services = services
+def _paused(scaled_objects: Cache) -> list[Metric]:
+    text = "1 for each service whose ScaledObject is paused: KEDA listens to none of them."
+    paused = _gauge("autoscaling_paused", text)
+    for obj in scaled_objects:
+        if paused_by(obj) and names.LABEL_LLMSERVICE in labels_of(obj):
+            paused.add_metric([key_of(obj).namespace, labels_of(obj)[names.LABEL_LLMSERVICE]], 1)
+    return [paused]
 
-    def describe(self) -> Iterable[Metric]:
-        return [self._phases(), *self._bytes(), self._waiting(), self._updates()]
 
-    def collect(self) -> Iterable[Metric]:
-        phases, done, total = self._phases(), *self._bytes()
-        waiting = self._waiting()
-        updates = self._updates()
-        counts = dict.fromkeys([*map(str, Phase), ""], 0)
-        for service in self._services:
-            status = service.get("status")
-            status = status if isinstance(status, Mapping) else {}
-            phase = str(status.get("phase") or "")
-            counts[phase] = counts.get(phase, 0) + 1
-            labels = [str(service["metadata"].get(name, "")) for name in ("namespace", "name")]
-            turn = status.get("turn")
-            if isinstance(turn, Mapping) and turn.get("state") == TurnState.WAITING:
-                waiting.add_metric(labels, 1)
-            update = status.get("update")
-            if isinstance(update, Mapping):
-                updates.add_metric([*labels, str(update.get("state")), str(update.get("reason") or "")], 1)
-            prewarm = status.get("prewarm")
-            if isinstance(prewarm, Mapping):
-                for family, field in ((done, "bytesDone"), (total, "bytesTotal")):
-                    if isinstance(prewarm.get(field), int):
-                        family.add_metric(labels, prewarm[field])
-        for phase, count in counts.items():
-            phases.add_metric([phase], count)
-        return [phases, done, total, waiting, updates]
+def _of_services(services: Cache) -> list[Metric]:
+    phases = GaugeMetricFamily(
+        "noctaya_operator_services", "LLMServices by phase; empty before the first pass.", labels=["phase"]
+    )
+    done = _gauge("prewarm_bytes_done", "Bytes downloaded.")
+    total = _gauge("prewarm_bytes_total", "Bytes of the model.")
+    waiting = _gauge(
+        "waiting_for_accelerators", "1 for each service that waits for accelerators that others have."
+    )
+    text = "1 for the state of the last update of each service whose policy is Rollback or Verify."
+    updates = _gauge("update_state", text, "state", "reason")
+    counts = dict.fromkeys([*map(str, Phase), ""], 0)
+    for service in services:
+        key = key_of(service)
+        status = mapping(service.get("status"))
+        phase = str(status.get("phase") or "")
+        counts[phase] = counts.get(phase, 0) + 1
+        if mapping(status.get("turn")).get("state") == TurnState.WAITING:
+            waiting.add_metric(key, 1)
+        update = status.get("update")
+        if isinstance(update, Mapping):
+            updates.add_metric([*key, str(update.get("state")), str(update.get("reason") or "")], 1)
+        prewarm = mapping(status.get("prewarm"))
+        for family, field in ((done, "bytesDone"), (total, "bytesTotal")):
+            if isinstance(prewarm.get(field), int):
+                family.add_metric(key, prewarm[field])
+    for phase, count in counts.items():
+        phases.add_metric([phase], count)
+    return [phases, done, total, waiting, updates]
 
-    def _updates(self) -> GaugeMetricFamily:
-        text = "1 for the state of the last update of each service whose policy is Rollback or Verify."
-        return GaugeMetricFamily("noctaya_operator_update_state", text, labels=[*_SERVICE, "state", "reason"])
 
-    def _waiting(self) -> GaugeMetricFamily:
-        text = "1 for each service that waits for accelerators that others have."
-        return GaugeMetricFamily("noctaya_operator_waiting_for_accelerators", text, labels=list(_SERVICE))
+def _gauge(name: str, text: str, *labels: str) -> GaugeMetricFamily:
+    return GaugeMetricFamily(f"noctaya_operator_{name}", text, labels=[*_SERVICE, *labels])
 
-    def _phases(self) -> GaugeMetricFamily:
-        return GaugeMetricFamily(
-            "noctaya_operator_services",
-            "LLMServices by phase; empty before the first pass.",
-            labels=["phase"],
-        )
 
-    def _bytes(self) -> tuple[GaugeMetricFamily, GaugeMetricFamily]:
-        labels = list(_SERVICE)
-        return (
-            GaugeMetricFamily("noctaya_operator_prewarm_bytes_done", "Bytes downloaded.", labels=labels),
-            GaugeMetricFamily("noctaya_operator_prewarm_bytes_total", "Bytes of the model.", labels=labels),
-        )
+def _counter(name: str, text: str, *labels: str) -> CounterMetricFamily:
+    return CounterMetricFamily(f"noctaya_operator_{name}", text, labels=[*_SERVICE, *labels])

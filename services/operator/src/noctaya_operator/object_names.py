@@ -6,6 +6,7 @@ rendered under a name missing here would escape the collision check.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import NamedTuple
@@ -38,35 +39,62 @@ class ObjectRef(NamedTuple):
         return f"{self.resource.kind} {self.key}"
 
 
+def _named(resource: Resource, name_of: Callable[[str], str] = str) -> cached_property[ObjectRef]:
+    """Declare an object whose name follows from the service's. By default it is the same."""
+    return cached_property(lambda own: ObjectRef(resource, Key(own.namespace, name_of(own.service))))
+
+
 @dataclass(frozen=True, kw_only=True)
 class ObjectNames:
-    """Derived names of one service."""
+    """Derived names of one service. Each cached property is one of its objects."""
 
     service: str
     namespace: str
     jobs_swapped: bool = False
     """Whether the weights came with the Job SERVICE-update; see `intent.jobs`."""
 
-    @cached_property
-    def scaled_object(self) -> ObjectRef:
-        """KEDA's intent; also the name its HPA is derived from."""
-        return self._ref(SCALED_OBJECTS, self.service)
-
-    @cached_property
-    def demand_secret(self) -> ObjectRef:
-        """Token of the demand reports."""
-        return self._ref(SECRETS, names.demand_auth_secret_name(self.service))
-
-    @cached_property
-    def cache_claim(self) -> ObjectRef:
-        """Claim that holds the weights."""
-        return self._ref(PVCS, names.cache_claim_name(self.service))
+    scaled_object = _named(SCALED_OBJECTS)
+    """KEDA's intent; also the name its HPA is derived from."""
+    demand_secret = _named(SECRETS, names.demand_auth_secret_name)
+    """Token of the demand reports."""
+    cache_claim = _named(PVCS, names.cache_claim_name)
+    """Claim that holds the weights."""
+    image_pull_job = _named(JOBS, names.image_pull_job_name)
+    """Pull of the engine's image during the download."""
+    source_check_job = _named(JOBS, names.source_check_job_name)
+    """Check of the source before the claim is replaced."""
+    repair_job = _named(JOBS, names.repair_job_name)
+    """Check of the cache after a failed start."""
+    adapter_job = _named(JOBS, names.adapter_job_name)
+    """Download and check of adapters."""
+    adapter_record = _named(CONFIGMAPS, lambda service: f"{service}-adapters")
+    """ConfigMap with the results of those checks."""
+    backend = _named(DEPLOYMENTS)
+    """Deployment of the engine."""
+    backend_service = _named(SERVICES, names.backend_service_name)
+    """Service in front of the engine."""
+    backend_pods = _named(SERVICES, names.backend_pods_service_name)
+    """Headless Service whose addresses are the engine's Pods."""
+    engine_policy = _named(NETWORK_POLICIES, names.backend_service_name)
+    """NetworkPolicy that admits only gateways to the engine."""
+    standby_files = _named(CONFIGMAPS, lambda service: f"{service}-standby")
+    """ConfigMap with standby's supervisor and its policy."""
+    gateway = _named(DEPLOYMENTS, names.gateway_name)
+    """Deployment of the gateway."""
+    public_service = _named(SERVICES)
+    """Service that clients use."""
+    gateway_pdb = _named(PDBS, names.gateway_name)
+    """Disruption budget of several gateways."""
+    scaler = _named(DEPLOYMENTS, names.scaler_name)
+    """Deployment of the aggregate scaler."""
+    scaler_service = _named(SERVICES, names.scaler_name)
+    """Service that KEDA dials."""
 
     @cached_property
     def prewarm_job(self) -> ObjectRef:
         """One-time download."""
         name = names.update_job_name if self.jobs_swapped else names.prewarm_job_name
-        return self._ref(JOBS, name(self.service))
+        return ObjectRef(JOBS, Key(self.namespace, name(self.service)))
 
     @cached_property
     def spare_job(self) -> ObjectRef:
@@ -77,117 +105,19 @@ class ObjectNames:
         """Exchange the roles of the two Jobs."""
         return replace(self, jobs_swapped=not self.jobs_swapped)
 
-    @cached_property
-    def image_pull_job(self) -> ObjectRef:
-        """Pull of the engine's image during the download."""
-        return self._ref(JOBS, names.image_pull_job_name(self.service))
-
-    @cached_property
-    def source_check_job(self) -> ObjectRef:
-        """Check of the source before the claim is replaced."""
-        return self._ref(JOBS, names.source_check_job_name(self.service))
-
-    @cached_property
-    def repair_job(self) -> ObjectRef:
-        """Check of the cache after a failed start."""
-        return self._ref(JOBS, names.repair_job_name(self.service))
-
-    @cached_property
-    def adapter_job(self) -> ObjectRef:
-        """Download and check of adapters."""
-        return self._ref(JOBS, names.adapter_job_name(self.service))
-
-    @cached_property
-    def adapter_record(self) -> ObjectRef:
-        """ConfigMap with the results of those checks."""
-        return self._ref(CONFIGMAPS, f"{self.service}-adapters")
-
-    @cached_property
-    def backend(self) -> ObjectRef:
-        """Deployment of the engine."""
-        return self._ref(DEPLOYMENTS, self.service)
-
-    @cached_property
-    def backend_service(self) -> ObjectRef:
-        """Service in front of the engine."""
-        return self._ref(SERVICES, names.backend_service_name(self.service))
-
-    @cached_property
-    def backend_pods(self) -> ObjectRef:
-        """Headless Service whose addresses are the engine's Pods."""
-        return self._ref(SERVICES, names.backend_pods_service_name(self.service))
-
-    @cached_property
-    def engine_policy(self) -> ObjectRef:
-        """NetworkPolicy that admits only gateways to the engine."""
-        return self._ref(NETWORK_POLICIES, names.backend_service_name(self.service))
-
-    @cached_property
-    def standby_files(self) -> ObjectRef:
-        """ConfigMap with standby's supervisor and its policy."""
-        return self._ref(CONFIGMAPS, f"{self.service}-standby")
-
-    @cached_property
-    def gateway(self) -> ObjectRef:
-        """Deployment of the gateway."""
-        return self._ref(DEPLOYMENTS, names.gateway_name(self.service))
-
-    @cached_property
-    def public_service(self) -> ObjectRef:
-        """Service that clients use."""
-        return self._ref(SERVICES, self.service)
-
-    @cached_property
-    def gateway_pdb(self) -> ObjectRef:
-        """Disruption budget of several gateways."""
-        return self._ref(PDBS, names.gateway_name(self.service))
-
-    @cached_property
-    def scaler(self) -> ObjectRef:
-        """Deployment of the aggregate scaler."""
-        return self._ref(DEPLOYMENTS, names.scaler_name(self.service))
-
-    @cached_property
-    def scaler_service(self) -> ObjectRef:
-        """Service that KEDA dials."""
-        return self._ref(SERVICES, names.scaler_name(self.service))
-
-    @cached_property
+    @property
     def hpa_name(self) -> str:
         """Name of the HorizontalPodAutoscaler that KEDA makes for the ScaledObject; never ours to write."""
         return f"keda-hpa-{self.service}"
 
     def all(self) -> tuple[ObjectRef, ...]:
         """Every object the service may ever have, whatever its spec and the operator's settings say."""
-        return (
-            self.scaled_object,
-            self.demand_secret,
-            self.cache_claim,
-            self.prewarm_job,
-            self.spare_job,
-            self.image_pull_job,
-            self.source_check_job,
-            self.repair_job,
-            self.adapter_job,
-            self.adapter_record,
-            self.backend,
-            self.backend_service,
-            self.backend_pods,
-            self.engine_policy,
-            self.standby_files,
-            self.gateway,
-            self.public_service,
-            self.gateway_pdb,
-            self.scaler,
-            self.scaler_service,
-        )
+        declared = vars(ObjectNames).items()
+        return tuple(getattr(self, name) for name, each in declared if isinstance(each, cached_property))
 
     def host(self, service: ObjectRef) -> str:
         """Name under which Pods of the cluster reach one of the Services, without the cluster domain."""
         return f"{service.key.name}.{self.namespace}.svc"
-
-    def _ref(self, resource: Resource, name: str) -> ObjectRef:
-        return ObjectRef(resource=resource, key=Key(self.namespace, name))
 
 
 class GatewayNames:

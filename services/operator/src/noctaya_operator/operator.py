@@ -9,7 +9,6 @@ import asyncio
 import time
 import uuid
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING
@@ -22,6 +21,7 @@ from noctaya_operator.apply.activation_trace import ActivationTracer
 from noctaya_operator.apply.admission import Admission
 from noctaya_operator.apply.courier import Courier
 from noctaya_operator.apply.executor import Executor
+from noctaya_operator.apply.kept_image import ImageKeeper
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.apply.reporter import Reporter
 from noctaya_operator.apply.writer import ObjectWriter
@@ -33,19 +33,17 @@ from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.controller import Controller
 from noctaya_operator.kube.events import EventRecorder
 from noctaya_operator.kube.listwatch import Timing
-from noctaya_operator.kube.metrics import KubeMetrics
+from noctaya_operator.kube.metrics import ControllerMetrics, KubeMetrics, QueueMetrics
 from noctaya_operator.kube.objects import Key
-from noctaya_operator.kube.reflector import Reflector
 from noctaya_operator.kube.resources import CLAIM_TEMPLATES, PODS
 from noctaya_operator.kube.workqueue import WorkQueue
 from noctaya_operator.marker import Marker
 from noctaya_operator.metrics import OperatorMetrics
-from noctaya_operator.observe import pruning
 from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.cache_nodes import CacheNodes
 from noctaya_operator.observe.caches import OURS, SHARED, WRITTEN, Caches, Removals
-from noctaya_operator.observe.catalogs import GatewayCatalog, RuntimeCatalog
+from noctaya_operator.observe.catalogs import GatewayCatalog, RuntimeCatalog, RuntimeChanges
 from noctaya_operator.observe.claim_templates import ClaimTemplates
 from noctaya_operator.observe.key_files import OwnKeyFiles
 from noctaya_operator.observe.live_objects import LiveObjects
@@ -61,7 +59,6 @@ from noctaya_operator.observe.poller import Fetch, fetch_from_pod
 from noctaya_operator.observe.probe_poller import ProbePoller
 from noctaya_operator.observe.progress_poller import ProgressPoller
 from noctaya_operator.observe.queues import QueueWatch
-from noctaya_operator.observe.runtime_changes import RuntimeChanges
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.observe.update_fits import UpdateFits
 from noctaya_operator.reconciler import ServiceReconciler
@@ -101,7 +98,6 @@ class Operator:
         tracing: where traces of activations go; None for nowhere.
         fetch: asks a prewarm agent for its progress, and gateways for their activations.
         turns: whether services take turns on accelerators.
-        single_tenant: whether all namespaces are one tenant in turns.
         protect_work: whether working Pods get the marks that keep node autoscalers from evicting them.
     """
 
@@ -120,7 +116,6 @@ class Operator:
         tracing: TracerProvider | None = None,
         fetch: Fetch = fetch_from_pod,
         turns: bool = True,
-        single_tenant: bool = False,
         protect_work: bool = True,
     ) -> None:
         self.identity = identity(str(uuid.uuid4()))
@@ -146,17 +141,11 @@ class Operator:
             now=now,
             on_result=self._kube_metrics.event_result,
         )
-        templates = Reflector(
-            client,
-            CLAIM_TEMPLATES,
-            namespaces=namespaces,
-            label_selector=OURS,
-            timing=timing,
-            on_failure=self._kube_metrics.reflector_failed,
+        self._claim_templates = ClaimTemplates(
+            client, self.caches.new_reflector(CLAIM_TEMPLATES, label_selector=OURS)
         )
-        self._claim_templates = ClaimTemplates(client, templates)
         written = {kind: reflectors[kind] for kind in (*WRITTEN, *SHARED)}
-        live = LiveObjects(client, written, keep=pruning.keep_written)
+        live = LiveObjects(client, written)
         objects = ObjectWriter(client, live, metrics=metrics)
         gateway_catalog = GatewayCatalog(reflectors[LLM_GATEWAYS], reflectors[LLM_SERVICES])
         self._shared = SharedGateways(self.caches, live, gateway_catalog)
@@ -167,14 +156,14 @@ class Operator:
             live=live,
             services=reflectors[LLM_SERVICES].cache,
             objects=objects,
-            writer=StatusWriter(client, reflectors[LLM_GATEWAYS], LLM_GATEWAYS, metrics=metrics),
+            writer=StatusWriter(client, reflectors[LLM_GATEWAYS], metrics=metrics),
             gateways=self._shared,
             bounds=self.caches.bounds,
-            courier=Courier(client, live, fetch, self._shared, metrics, defaults.allowed_metadata_keys),
+            courier=Courier(live, objects, fetch, self._shared, defaults.allowed_metadata_keys),
             defaults=defaults,
             now=now,
         )
-        writer = StatusWriter(client, reflectors[LLM_SERVICES], LLM_SERVICES, metrics=metrics)
+        writer = StatusWriter(client, reflectors[LLM_SERVICES], metrics=metrics)
         self._activations = ActivationPoller(fetch, now=now, supervisor=self._supervisor)
         self._key_files = OwnKeyFiles(fetch, supervisor=self._supervisor)
         self._probes = ProbePoller(fetch, supervisor=self._supervisor)
@@ -190,7 +179,7 @@ class Operator:
             self._activity,
             self._pending,
             now=now,
-            single_tenant=single_tenant,
+            single_tenant=defaults.single_tenant,
         )
         self._stops = Stops(self.caches, ActivityPoller(fetch, now=now, supervisor=self._supervisor))
         self._trials = Trials(reflectors[LLM_SERVICES])
@@ -203,7 +192,7 @@ class Operator:
         )
         metrics.watch_usage(self._meter.totals)
         changes = RuntimeChanges(self._catalog, reflectors[LLM_SERVICES].cache)
-        planner = Planner(self._catalog, replace(defaults, single_tenant=single_tenant))
+        planner = Planner(self._catalog, defaults)
         self._catalog.subscribe(lambda _selectors: planner.forget_plans())
         self._services = ServiceReconciler(
             planner=planner,
@@ -241,9 +230,10 @@ class Operator:
             changes=changes,
         )
         self._runtimes = RuntimeReconciler(
-            self.caches,
-            StatusWriter(client, reflectors[INFERENCE_RUNTIMES], INFERENCE_RUNTIMES, metrics=metrics),
-            changes,
+            services=reflectors[LLM_SERVICES].cache,
+            writer=StatusWriter(client, reflectors[INFERENCE_RUNTIMES], metrics=metrics),
+            images=ImageKeeper(client),
+            changes=changes,
             defaults=defaults,
             now=now,
         )
@@ -252,10 +242,10 @@ class Operator:
         """Keep the caches and write Events until cancelled; a standby does this too."""
         keep = self._supervisor.keep
         async with asyncio.TaskGroup() as running:
-            running.create_task(keep("reflector", self._volcano.run))
+            running.create_task(keep("reflector", self._volcano.reflector.run_once_needed))
             for reflector in self.caches.reflectors.values():
                 running.create_task(keep("reflector", reflector.run))
-            running.create_task(keep("reflector", self._claim_templates.run))
+            running.create_task(keep("reflector", self._claim_templates.reflector.run_once_needed))
             running.create_task(keep("events", self.recorder.run), name="events")
 
     async def work(self, *, watched_until: datetime | None = None) -> None:
@@ -282,11 +272,9 @@ class Operator:
         self._admission.subscribe(partial(triggers.under_rules, self.caches.reflectors[LLM_GATEWAYS].cache))
         self._shared.enqueue = gateways.add_after
         self._gateways.courier.arrived = triggers.member
-        self._progress.subscribe(triggers.polled_service)
-        self._activations.subscribe(triggers.polled_service)
-        self._key_files.subscribe(triggers.polled_service)
-        self._probes.subscribe(triggers.polled_service)
-        self._stops.subscribe(triggers.polled_service)
+        pollers = (self._progress, self._activations, self._key_files, self._probes, self._stops)
+        for poller in pollers:
+            poller.subscribe(triggers.polled_service)
         self._trials.begin(triggers.polled_service)
         self._meter.begin(triggers.polled_service, watched_until=watched_until)
         controllers = (
@@ -297,7 +285,7 @@ class Operator:
         try:
             async with asyncio.TaskGroup() as running:
                 for name, reconcile, queue, workers in controllers:
-                    observer = self._kube_metrics.controller(name)
+                    observer = ControllerMetrics(self._kube_metrics, name)
                     controller = Controller(name, reconcile, queue=queue, workers=workers, observer=observer)
                     running.create_task(controller.run())
                 running.create_task(self._supervisor.keep("turns", self._referee.run))
@@ -305,16 +293,10 @@ class Operator:
         finally:
             await self._meter.close()
             await self._pending.follow(wanted=False)
-            await self._progress.close()
-            await self._activations.close()
-            await self._key_files.close()
-            await self._probes.close()
+            for poller in pollers:
+                await poller.close()
             await self._activity.close()
-            await self._stops.close()
             self._tracer.close()
 
     def _queue(self, name: str) -> WorkQueue[Key]:
-        observer = self._kube_metrics.queue(name)
-        queue: WorkQueue[Key] = WorkQueue(observer=observer)
-        observer.attach(queue)
-        return queue
+        return WorkQueue(metrics=QueueMetrics(self._kube_metrics, name))

@@ -52,7 +52,8 @@ def belongs_to(live: Mapping[str, Any], owner: Mapping[str, Any], *, ref: Object
     # Users label their own claims too, and an adopted claim is deleted with its service.
     if is_orphan_of(live, owner) and names.ANNOTATION_CREATE_ONCE_HASH in annotations_of(live):
         return True
-    return controller_of(live) is None and _retained_for(live, key_of(owner).name)
+    is_retained = controller_of(live) is None and annotations_of(live).get(names.ANNOTATION_RETAIN) == TRUE
+    return is_retained and service_of_weights(live) == key_of(owner).name
 
 
 def is_ownerless(live: Mapping[str, Any]) -> bool:
@@ -115,12 +116,3 @@ def merge_patch(live: Mapping[str, Any], metadata: Mapping[str, Any]) -> Object:
     """Merge patch of metadata that fails with a conflict if the object changed meanwhile."""
     lock = {"uid": uid_of(live), "resourceVersion": resource_version_of(live)}
     return {"metadata": {**lock, **metadata}}
-
-
-def _retained_for(live: Mapping[str, Any], service: str) -> bool:
-    labels = labels_of(live)
-    return (
-        labels.get(names.LABEL_MANAGED_BY) == names.MANAGED_BY
-        and labels.get(names.LABEL_LLMSERVICE) == service
-        and annotations_of(live).get(names.ANNOTATION_RETAIN) == TRUE
-    )

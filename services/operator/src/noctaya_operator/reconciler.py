@@ -36,8 +36,8 @@ from noctaya_operator.judge.judgment import judge, judge_frontend
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import AlreadyExists, ApiError
 from noctaya_operator.kube.objects import Key, Object, condition_of, deleting, key_of
+from noctaya_operator.observe.catalogs import RuntimeChanges
 from noctaya_operator.observe.observer import Observer
-from noctaya_operator.observe.runtime_changes import RuntimeChanges
 from noctaya_operator.plan.error import PlanError, StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.revision import Update
@@ -71,7 +71,7 @@ class ServiceReconciler:
 
     async def reconcile(self, key: Key) -> Result:
         """Make one pass. Raises `ApiError` when it is to be retried."""
-        service = self.executor.reporter.newest(key)
+        service = self.executor.reporter.writer.newest(key)
         if service is None or deleting(service):
             return self._forget(key)
         try:
@@ -173,7 +173,7 @@ class ServiceReconciler:
         """End a pass. A status that the API server has refused must not make the next pass spin."""
         key = key_of(report.service)
         del self._failures[key]
-        stored = self.executor.reporter.newest(key) or {}
+        stored = self.executor.reporter.writer.newest(key) or {}
         delay = soonest(report.requeue_after, ask_again)
         if delay == 0 and report.status.update is not None:
             update = stored_status(LLMServiceStatus, stored).update

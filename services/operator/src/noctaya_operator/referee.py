@@ -12,7 +12,7 @@ import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -31,6 +31,7 @@ from noctaya_operator.decide.turns.contenders import (
 )
 from noctaya_operator.facts.contenders import Observed, awaits_node
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
+from noctaya_operator.kube.backoff import wait_at_most
 from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of, key_of
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches, service_of
@@ -60,26 +61,20 @@ FIRST_ANSWERS: Final = 0.5
 HIDDEN: Final = "the operator may not read nodes, so this may be wrong"
 
 
+@dataclass
 class Referee:
     """Knows what turns ask of each service. Only the leading operator runs it."""
 
-    def __init__(
-        self,
-        caches: Caches,
-        room: RoomReader,
-        activity: ActivityPoller,
-        pending: PendingPods,
-        *,
-        now: Callable[[], datetime],
-        single_tenant: bool = False,
-    ) -> None:
-        self._caches = caches
-        self._room = room
-        self._activity = activity
-        self._now = now
-        self._contenders = Contenders(caches, activity, single_tenant=single_tenant)
-        self._pending = pending
-        self._warm = KeepWarm(self._contenders, pending)
+    caches: Caches
+    room: RoomReader
+    activity: ActivityPoller
+    pending: PendingPods
+    now: Callable[[], datetime]
+    single_tenant: bool
+
+    def __post_init__(self) -> None:
+        self._contenders = Contenders(self.caches, self.activity, single_tenant=self.single_tenant)
+        self._warm = KeepWarm(self._contenders, self.pending)
         self._warm_limit = "the operator runs without turns"
         self._history = History()
         self._orders: dict[Key, TurnOrders] = {}
@@ -100,7 +95,7 @@ class Referee:
 
         `enqueue` is called from then on with each service whose orders change.
         """
-        reflectors = self._caches.reflectors
+        reflectors = self.caches.reflectors
         for scaled_object in reflectors[SCALED_OBJECTS].cache:
             turn = turn_of(scaled_object)
             if turn is not None and turn.taker and turn.giver == str(key_of(scaled_object)):
@@ -108,8 +103,8 @@ class Referee:
         for service in reflectors[LLM_SERVICES].cache:
             if (service.get("status") or {}).get("turn"):
                 self._restore_wait(service)
-        self._activity.subscribe(lambda _pod: self._changed.set())
-        self._pending.notify = self._changed.set
+        self.activity.subscribe(lambda _pod: self._changed.set())
+        self.pending.notify = self._changed.set
         await self._follow_pending()
         # Without the gateways' first answers nobody would seem to wait, and every turn would end.
         self._poll(self._services(self._contenders.unplaced()), (), interval=POLL_WAITING)
@@ -124,10 +119,8 @@ class Referee:
     async def run(self) -> None:
         """Decide whenever something has changed, until cancelled."""
         while True:
-            left = None if self._decide_at is None else self._decide_at - self._now().timestamp()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(left):
-                    await self._changed.wait()
+            left = None if self._decide_at is None else self._decide_at - self.now().timestamp()
+            await wait_at_most(left, self._changed)
             await asyncio.sleep(BATCH_DELAY)
             self._changed.clear()
             await asyncio.sleep(REST_FACTOR * await self._decide())
@@ -136,18 +129,18 @@ class Referee:
         """Wait at most so long for the first answers of gateways, and the first list of waiting Pods."""
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
-                while not (self._activity.settled and self._pending.settled):
+                while not (self.activity.settled and self.pending.settled):
                     self._changed.clear()
                     await self._changed.wait()
         self._changed.set()
 
     async def _follow_pending(self) -> None:
         # In some namespaces only, the operator can't know what else runs on a node.
-        await self._pending.follow(wanted=bool(self._warm.services) and self._caches.namespaces is None)
+        await self.pending.follow(wanted=bool(self._warm.services) and self.caches.namespaces is None)
 
     def _report_warm_limit(self) -> None:
-        limit = "the operator may not read nodes" if self._room.hidden else ""
-        if self._caches.namespaces is not None or self._pending.forbidden:
+        limit = "the operator may not read nodes" if self.room.hidden else ""
+        if self.caches.namespaces is not None or self.pending.forbidden:
             limit = "the operator does not see the Pods of all namespaces"
         if limit != self._warm_limit:
             self._warm_limit = limit
@@ -180,7 +173,7 @@ class Referee:
             self._changed.set()
 
     def _concerns(self, service: Key | None) -> bool:
-        return self._engaged or (len(self._pending) > 0 and service in self._warm.services)
+        return self._engaged or (len(self.pending) > 0 and service in self._warm.services)
 
     def _services(self, unplaced: Collection[Key], *, others_wait: bool = False) -> set[Key]:
         """The services that a decision is about."""
@@ -188,12 +181,12 @@ class Referee:
         return {*unplaced, *yielding, *self._contenders.placed} if unplaced or others_wait else yielding
 
     def _poll(self, urgent: Iterable[Key], others: Iterable[Key], *, interval: float) -> None:
-        now = self._now()
+        now = self.now()
 
         def gateways(services: Iterable[Key]) -> list[Object]:
             return [pod for service in services for pod in self._contenders.gateways(service, now)]
 
-        self._activity.follow(gateways(urgent), gateways(others), interval=interval)
+        self.activity.follow(gateways(urgent), gateways(others), interval=interval)
 
     def _poll_for(self, decision: Decision, unplaced: Collection[Key], services: Collection[Key]) -> None:
         """Poll those that the next step depends on often, and the rest only if somebody could yield."""
@@ -206,7 +199,7 @@ class Referee:
         possible = len(self._waiting_since) > sum(
             wait.obstacle is Obstacle.TOO_FEW for wait in decision.waits
         )
-        others = services if possible or not self._activity.settled else unplaced
+        others = services if possible or not self.activity.settled else unplaced
         self._poll(map(_key, urgent), {*others, *self._warm.in_the_way}, interval=_poll_interval(decision))
 
     async def _decide(self) -> float:
@@ -219,11 +212,11 @@ class Referee:
         if new := unplaced.keys() - self._orders.keys():
             self._poll(new, services, interval=POLL_WAITING)  # the answers come while the room is read
         takers = {turn.taker for turn in self._history.turns.values() if turn.drain}
-        waiting = [*unplaced.values(), *self._warm.select(unplaced, takers, self._now())]
+        waiting = [*unplaced.values(), *self._warm.select(unplaced, takers, self.now())]
         busy, polled = clock() - began, self._warm.in_the_way
-        room = await self._room.read(waiting, [pod for pods in placed.values() for pod in pods])
+        room = await self.room.read(waiting, [pod for pods in placed.values() for pod in pods])
         began = clock()
-        others = self._warm.examine(room, unplaced, self._now().timestamp())
+        others = self._warm.examine(room, unplaced, self.now().timestamp())
         busy += clock() - began
         if self._warm.in_the_way and not polled:
             urgent = {*unplaced, *map(_key, self._history.turns)}
@@ -233,7 +226,7 @@ class Referee:
             # Rather than wait for a moment without changes, go on with the room as it was read.
             unplaced = {key: pod for key, pod in contenders.unplaced().items() if key in unplaced}
         services = self._services(unplaced, others_wait=bool(others))
-        began, now = clock(), self._now()
+        began, now = clock(), self.now()
         observed, time = contenders.observe(services, unplaced, self._history.turns, now), now.timestamp()
         self._waiting_since = {
             key: self._waiting_since.get(key, time) for key, each in observed.items() if each.waits
@@ -259,7 +252,7 @@ class Referee:
         self._report_warm_limit()
         self._engaged = bool(unplaced or others or decision.turns)
         self._poll_for(decision, unplaced, services if unplaced else ())
-        times = [decision.look_again, time + self._room.again_in if self._engaged else None]
+        times = [decision.look_again, time + self.room.again_in if self._engaged else None]
         times += [confirmed_warm_at(observed[key], time) for key in self._warm.in_the_way & services]
         times.append(max(self._warm.look_again, time + BATCH_DELAY))
         for each in observed.values():
@@ -297,11 +290,7 @@ class Referee:
 
     def _awaited_pods(self, wait: Wait | None) -> list[Object]:
         services = (wait.givers or wait.blockers) if wait else ()
-        return [
-            pod
-            for name in services
-            for pod in self._contenders.placed.get(Key(*name.partition("/")[::2]), ())
-        ]
+        return [pod for name in services for pod in self._contenders.placed.get(_key(name), ())]
 
     def _shortage(
         self, wait: Wait, pod: Object, room: ClusterRoom, in_queues: Counter[Place]
@@ -310,7 +299,7 @@ class Referee:
             return Shortage(why_unplaced(pod))
         if wait.obstacle is Obstacle.TOO_FEW:
             fit = room.fit(pod)
-            text = "; ".join(filter(None, (fit.shortage, HIDDEN if self._room.hidden else "")))
+            text = "; ".join(filter(None, (fit.shortage, HIDDEN if self.room.hidden else "")))
             return Shortage(text, fit.cause) if text else None
         return room.queues.why_full(pod, in_queues)
 

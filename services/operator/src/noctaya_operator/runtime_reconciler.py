@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
@@ -24,13 +24,13 @@ from noctaya_operator.apply.kept_image import ImageKeeper, starting
 from noctaya_operator.apply.publish import StatusWriter
 from noctaya_operator.cluster.conditions import Verdict, find_condition, set_conditions, stored_status
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.kinds import LLM_SERVICES
+from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.controller import DONE, Result
 from noctaya_operator.kube.errors import Forbidden, Invalid
 from noctaya_operator.kube.objects import Key, Object, deleting, generation_of
-from noctaya_operator.observe.caches import BY_RUNTIME, Caches
+from noctaya_operator.observe.caches import BY_RUNTIME
+from noctaya_operator.observe.catalogs import RuntimeChanges
 from noctaya_operator.observe.documents import loop_time
-from noctaya_operator.observe.runtime_changes import RuntimeChanges
 from noctaya_operator.plan.error import PlanError, explain
 from noctaya_operator.plan.service import ServicePlan, plan_service
 from noctaya_operator.render.kept_image import daemon_set_ref, render_daemon_set
@@ -55,6 +55,7 @@ class _Wait:
     until: float
 
 
+@dataclass(frozen=True, kw_only=True)
 class RuntimeReconciler:
     """Keeps the images of runtimes, and writes their status.
 
@@ -66,44 +67,35 @@ class RuntimeReconciler:
         now: wall clock.
     """
 
-    def __init__(
-        self,
-        caches: Caches,
-        writer: StatusWriter,
-        changes: RuntimeChanges,
-        *,
-        defaults: Defaults,
-        now: Callable[[], datetime],
-    ) -> None:
-        self._services = caches.reflectors[LLM_SERVICES].cache
-        self._writer = writer
-        self._changes = changes
-        self._waits: dict[Key, _Wait] = {}
-        self._images = ImageKeeper(writer.client)
-        self._defaults = defaults
-        self._now = now
+    services: Cache
+    writer: StatusWriter
+    images: ImageKeeper
+    changes: RuntimeChanges
+    defaults: Defaults
+    now: Callable[[], datetime]
+    _waits: dict[Key, _Wait] = field(default_factory=dict)
 
     async def reconcile(self, key: Key) -> Result:
         """Bring one runtime up to date. Raises `ApiError`."""
-        runtime = self._writer.newest(key)
+        runtime = self.writer.newest(key)
         if runtime is None or deleting(runtime):
-            self._images.forget(daemon_set_ref(key.name, self._defaults))
+            self.images.forget(daemon_set_ref(key.name, self.defaults))
             self._waits.pop(key, None)
             return DONE
         if self._awaits_services(key, runtime):
             return Result(requeue_after=RECHECK_SERVICES)
-        plan, usable = _try_plan(runtime, self._defaults)
+        plan, usable = _try_plan(runtime, self.defaults)
         before = stored_status(InferenceRuntimeStatus, runtime).conditions
         recorded = find_condition(before, RuntimeConditionType.IMAGE_KEPT) is not None
         kept = await self._image(runtime, key.name, plan, usable, recorded=recorded)
         verdicts = {RuntimeConditionType.USABLE: usable, RuntimeConditionType.IMAGE_KEPT: kept}
         status = InferenceRuntimeStatus(
             observed_generation=generation_of(runtime),
-            services=len(self._services.by_index(BY_RUNTIME, key.name)),
-            conditions=set_conditions(runtime, before, verdicts, self._now()),
+            services=len(self.services.by_index(BY_RUNTIME, key.name)),
+            conditions=set_conditions(runtime, before, verdicts, self.now()),
         )
         try:
-            await self._writer.publish(runtime, status.manifest())
+            await self.writer.publish(runtime, status.manifest())
         except Invalid as error:
             # Stored before the API server had the rules it can't evaluate on it; services name it and say so.
             log.warning("InferenceRuntime %s takes no status: %s", key.name, error.message)
@@ -118,7 +110,7 @@ class RuntimeReconciler:
         generation = generation_of(runtime)
         observed = stored_status(InferenceRuntimeStatus, runtime).observed_generation
         is_edited = observed not in {None, generation}
-        reported = self._changes.have_reported(runtime) if is_edited else []
+        reported = self.changes.have_reported(runtime) if is_edited else []
         if not reported:
             self._waits.pop(key, None)
             return False
@@ -138,17 +130,17 @@ class RuntimeReconciler:
         The condition is `recorded` before the DaemonSet is made and until it is deleted, so a runtime without
         it has nothing to clean up, whenever the operator was killed.
         """
-        ref = daemon_set_ref(name, self._defaults)
+        ref = daemon_set_ref(name, self.defaults)
         if not (runtime.get("spec") or {}).get("keepImage"):
             if recorded:
                 try:
-                    await self._images.release(runtime, ref)
+                    await self.images.release(runtime, ref)
                 except Forbidden as error:
                     log.warning("%s stays, if it exists: %s", ref, error.message)
             return None
         if plan is None:
             return usable
-        return await self._images.keep(runtime, ref, render_daemon_set(plan)) if recorded else starting(ref)
+        return await self.images.keep(runtime, ref, render_daemon_set(plan)) if recorded else starting(ref)
 
 
 def _try_plan(runtime: Object, defaults: Defaults) -> tuple[ServicePlan | None, Verdict]:

@@ -225,6 +225,7 @@ class OperatorSettings(BaseSettings):
             namespace=pod_namespace() or self.lease_namespace(),
             pull_secrets=self.image_pull_secrets,
             platform_users=self.platform_users,
+            single_tenant=self.single_tenant,
             ipv6=":" in environ.get("KUBERNETES_SERVICE_HOST", ""),
             allowed_metadata_keys=self.allowed_metadata_keys,
             pod_templates=PodTemplates(

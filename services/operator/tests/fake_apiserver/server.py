@@ -8,11 +8,12 @@ from types import TracebackType
 from typing import Any, Self
 
 from aiohttp import web
-from noctaya_operator.kube.access import StaticAccess
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Key, key_of
 from noctaya_operator.kube.resources import BUILT_IN, Resource, resource_of
+from noctaya_operator.kube.transport import HttpTransport
 
+from fake_apiserver.access import StaticAccess
 from fake_apiserver.api import Api, Broken
 from fake_apiserver.copies import copied
 from fake_apiserver.direct import DirectTransport
@@ -75,9 +76,9 @@ class FakeApiServer:
             await self._runner.cleanup()
 
     def client(self, *, token: str | None = None, **options: Any) -> KubeClient:
-        """A client over HTTP; options as for `KubeClient.over`."""
-        options.setdefault("resources", self.resources)
-        client = KubeClient.over(StaticAccess(self.url, token=token), **options)
+        """A client over HTTP; options as for `HttpTransport`."""
+        transport = HttpTransport(StaticAccess(self.url, token=token), user_agent="kube-client", **options)
+        client = KubeClient(transport, resources=self.resources)
         self._clients.append(client)
         return client
 

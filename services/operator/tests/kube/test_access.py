@@ -13,13 +13,8 @@ from typing import Any
 import pytest
 import yaml
 from fake_apiserver import FakeApiServer
-from noctaya_operator.kube.access import (
-    AccessError,
-    InClusterAccess,
-    KubeconfigAccess,
-    StaticAccess,
-    find_access,
-)
+from fake_apiserver.access import StaticAccess
+from noctaya_operator.kube.access import AccessError, InClusterAccess, KubeconfigAccess, find_access
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import Unauthorized
 from noctaya_operator.kube.resources import PODS

@@ -8,7 +8,7 @@ import logging
 import pytest
 from noctaya_operator.kube.controller import DONE, Controller, Result
 from noctaya_operator.kube.errors import Conflict, TooManyRequests
-from noctaya_operator.kube.metrics import KubeMetrics
+from noctaya_operator.kube.metrics import ControllerMetrics, KubeMetrics, QueueMetrics
 from noctaya_operator.kube.workqueue import WorkQueue
 from prometheus_client import CollectorRegistry
 
@@ -44,14 +44,12 @@ class Rig:
     def __init__(self, script: Script, **options: float) -> None:
         self.registry = CollectorRegistry()
         metrics = KubeMetrics(self.registry)
-        observer = metrics.queue("c")
-        self.queue: WorkQueue[str] = WorkQueue(observer=observer)
-        observer.attach(self.queue)
+        self.queue: WorkQueue[str] = WorkQueue(metrics=QueueMetrics(metrics, "c"))
         self.controller = Controller(
             "c",
             script,
             queue=self.queue,
-            observer=metrics.controller("c"),
+            observer=ControllerMetrics(metrics, "c"),
             **options,  # type: ignore[arg-type]
         )
 

@@ -54,7 +54,7 @@ class Candidate:
 
     @property
     def leading(self) -> bool:
-        return self.elector.leading
+        return bool(self.changes) and self.changes[-1][0]
 
     async def stop(self) -> None:
         self.task.cancel()
@@ -293,9 +293,10 @@ async def test_work_that_returns_or_fails_ends_the_lease() -> None:
     async def returns() -> None:
         await asyncio.sleep(1)
 
-    elector = LeaderElector(server.direct_client(), LEASE, "one")
+    changes: list[bool] = []
+    elector = LeaderElector(server.direct_client(), LEASE, "one", on_change=changes.append)
     await elector.run(returns)
     assert spec(server)["holderIdentity"] == ""
     with pytest.raises(ZeroDivisionError):
         await elector.run(fails)
-    assert (spec(server)["holderIdentity"], elector.leading) == ("", False)
+    assert (spec(server)["holderIdentity"], changes[-1]) == ("", False)

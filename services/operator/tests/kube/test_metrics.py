@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from fake_apiserver import FakeApiServer
 from noctaya_operator.kube.errors import ServerUnavailable
-from noctaya_operator.kube.metrics import KubeMetrics
+from noctaya_operator.kube.metrics import ControllerMetrics, KubeMetrics, QueueMetrics
 from noctaya_operator.kube.resources import PODS
 from prometheus_client import CollectorRegistry, generate_latest
 
@@ -30,8 +30,8 @@ NAMES = [
 def test_the_names_are_controller_runtimes() -> None:
     registry = CollectorRegistry()
     metrics = KubeMetrics(registry)
-    metrics.queue("llmservice")
-    metrics.controller("llmservice").started(4)
+    QueueMetrics(metrics, "llmservice")
+    ControllerMetrics(metrics, "llmservice").started(4)
     metrics.leading("lock", True)
     text = generate_latest(registry).decode()
     assert [name for name in NAMES if f"\n{name}{{" not in text] == []

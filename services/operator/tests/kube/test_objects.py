@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from noctaya_operator.kube import errors, objects, resources
 from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.codec import CutLine, whole_lines
-from noctaya_operator.kube.objects import Key
+from noctaya_operator.kube.objects import Key, key_of
 
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text(max_size=5),
@@ -156,7 +156,7 @@ def test_a_cache_and_its_indexes_agree_with_a_dictionary(steps: list[tuple[Key, 
             obj = {"metadata": {"name": key.name, "namespace": key.namespace}, "colour": colour}
             assert cache.put(key, obj) == model.get(key)
             model[key] = obj
-    assert sorted(cache.keys()) == sorted(model)
+    assert sorted(map(key_of, cache)) == sorted(model)
     for namespace in ("a", "b"):
         assert len(cache.list(namespace)) == len([key for key in model if key.namespace == namespace])
     for colour in ("red", "blue"):

@@ -281,7 +281,7 @@ async def test_o1_one_object_that_fits_nothing_hurts_no_other() -> None:
         return obj
 
     rig = Rig(keep=keep)
-    rig.reflector.add_index("node", lambda obj: [obj["spec"]["nodeName"]])
+    rig.reflector.cache.add_index("node", lambda obj: [obj["spec"]["nodeName"]])
     rig.server.put({**pod("odd"), "spec": "not even a map"})
     rig.server.put({**pod("strange"), "spec": 7})
     async with rig.running():

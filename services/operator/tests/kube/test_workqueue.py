@@ -82,7 +82,7 @@ async def test_failures_of_a_key_are_delayed_by_5_ms_doubling_to_1000_s() -> Non
     assert delays[-1] == 60.0
     assert queue.add_rate_limited("b") == 0.005, "each key has its own"
     queue.forget("a")
-    assert (queue.failures("a"), queue.add_rate_limited("a")) == (0, 0.005)
+    assert queue.add_rate_limited("a") == 0.005
 
 
 async def test_a_failure_waits_at_least_as_long_as_asked() -> None:

@@ -8,10 +8,9 @@ from typing import Any
 
 import pytest
 from noctaya_api.v1alpha1 import LLMService
-from noctaya_operator.decide.weights import WeightsFacts, decide_weights
 from noctaya_operator.plan.chosen_files import LEFT_OUT
 from noctaya_operator.plan.service import ServicePlan
-from samples import objects, plan, raw_service, runtime
+from samples import objects, plan, raw_service, runtime, weights_decision
 
 
 def planned(*files: str) -> ServicePlan:
@@ -27,7 +26,7 @@ def job_of(made_for: ServicePlan, condition: str) -> Any:
 
 
 def is_replaced(job: Any, wanted: ServicePlan) -> bool:
-    return bool(decide_weights(wanted, WeightsFacts(job=job), now=datetime(2026, 12, 1, tzinfo=UTC)).replaced)
+    return bool(weights_decision(wanted, job=job, now=datetime(2026, 12, 1, tzinfo=UTC)).replaced)
 
 
 @pytest.mark.parametrize(("before", "noted"), [(("m-Q4_K_M.gguf",), {}), ((), {LEFT_OUT: "true"})])

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
 from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1 import LLMService
-from noctaya_operator.defaults import Defaults, Images
+from noctaya_operator.defaults import Defaults
 from noctaya_operator.plan import accelerators
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.service import plan_service
-from samples import IMAGES, OCI, plan, raw_service, runtime, service
+from samples import plan, raw_service, runtime, service
 
 
 def test_a_missing_runtime_is_refused_first() -> None:
@@ -66,40 +64,6 @@ def test_r13_a_queue_needs_volcano(scheduler: dict[str, str]) -> None:
     with pytest.raises(PlanError, match="volcano") as refused:
         plan(on=runtime(accelerator={"scheduler": scheduler}))
     assert refused.value.reason is StepReason.RENDER
-
-
-@pytest.mark.parametrize(
-    ("blank", "reason", "gateways", "uri"),
-    [
-        ("gateway", StepReason.GATEWAY_CONFIG, 1, "hf://org/model"),
-        ("aggregate_scaler", StepReason.GATEWAY_CONFIG, 2, "hf://org/model"),
-        ("prewarm", StepReason.PREWARM, 1, OCI),
-        ("oras", StepReason.PREWARM, 1, OCI),
-    ],
-)
-def test_r15_a_blank_image_is_refused_where_it_is_needed(
-    blank: str, reason: StepReason, gateways: int, uri: str
-) -> None:
-    images: Images = dataclasses.replace(IMAGES, **{blank: " "})
-    with pytest.raises(PlanError, match="blank") as refused:
-        plan(service(uri=uri), gateways=gateways, images=images)
-    assert refused.value.reason is reason
-
-
-def test_r15_an_image_nobody_uses_may_be_blank() -> None:
-    images = Images(gateway="g", aggregate_scaler="", prewarm="", oras="")
-    assert plan(images=images).defaults.gateways == 1
-    assert plan(service(cache={"prewarm": True}), images=dataclasses.replace(images, prewarm="p")).prewarm
-
-
-def test_r15_no_gateways_are_one() -> None:
-    assert plan(gateways=0).defaults.gateways == 1
-
-
-@pytest.mark.parametrize("replicas", [-1, 2**31])
-def test_r15_an_impossible_number_of_gateways_is_refused(replicas: int) -> None:
-    with pytest.raises(ValueError, match=str(replicas)):
-        Defaults(gateway_replicas=replicas)
 
 
 def test_the_first_fault_in_the_order_of_the_steps_is_told() -> None:

@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from noctaya_operator.decide.weights import State, WeightsDecision, WeightsFacts, decide_weights
+from noctaya_operator.decide.weights import State, WeightsDecision
 from noctaya_operator.judge.prewarm import prewarm_status
 from noctaya_prewarm.errors import Refused
-from samples import DIGEST, OCI, objects, plan, pod_of, service
+from samples import DIGEST, OCI, objects, plan, pod_of, service, weights_decision
 
 PLANNED = plan(service(uri=OCI))
 A_DAY_LATER = datetime(2026, 12, 1, 8, tzinfo=UTC)
@@ -23,7 +23,7 @@ def failed_job(reason: str) -> Any:
 
 
 def decide(job: Any, planned: Any = PLANNED) -> WeightsDecision:
-    return decide_weights(planned, WeightsFacts(job=job), now=A_DAY_LATER)
+    return weights_decision(planned, job=job, now=A_DAY_LATER)
 
 
 def test_m5_the_agents_refusal_fails_the_job_at_once() -> None:

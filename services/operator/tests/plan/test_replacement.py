@@ -8,12 +8,12 @@ from typing import Any
 import alpha
 import pytest
 from noctaya_operator.decide.create_once import adoption_patch
-from noctaya_operator.decide.weights import Replacement, WeightsFacts, decide_weights
+from noctaya_operator.decide.weights import Replacement
 from noctaya_operator.kube.objects import Object, owner_reference
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.hashes import spec_hash
 from noctaya_operator.plan.service import ServicePlan
-from samples import plan, raw_service, rendered, service
+from samples import plan, raw_service, rendered, service, weights_decision
 
 OWNER = raw_service()
 CLAIM, JOB = "PersistentVolumeClaim/chat-cache", "Job/chat-prewarm"
@@ -58,8 +58,8 @@ def replaced(
     busy: bool = False,
     growing: frozenset[str] = frozenset(),
 ) -> dict[str, Replacement]:
-    facts = WeightsFacts(job=job, claim=claim, growing=growing, busy=busy)
-    return {each.ref.resource.kind: each for each in decide_weights(planned, facts, now=NOW).replaced}
+    decision = weights_decision(planned, job=job, claim=claim, growing=growing, busy=busy, now=NOW)
+    return {each.ref.resource.kind: each for each in decision.replaced}
 
 
 def test_nothing_is_replaced_that_is_as_wanted() -> None:
@@ -123,14 +123,14 @@ def test_a_download_that_is_needed_is_tried_again_after_as_long_as_it_tried(
 ) -> None:
     planned = override(strategy="SharedPVC")
     job = failed(made(planned, JOB), tried=tried, ago=ago)
-    assert decide_weights(planned, WeightsFacts(job=job), now=NOW).retry_after == (left or None)
+    assert weights_decision(planned, job=job, now=NOW).retry_after == (left or None)
     assert set(replaced(planned, job=job)) == (set() if left else {"Job"})
 
 
 def test_a_failure_that_does_not_say_when_is_not_tried_again_at_once() -> None:
     planned = override(strategy="SharedPVC")
     job = {**made(planned, JOB), "status": {"conditions": [{"type": "Failed", "status": "True"}]}}
-    assert decide_weights(planned, WeightsFacts(job=job), now=NOW).retry_after == 30
+    assert weights_decision(planned, job=job, now=NOW).retry_after == 30
     assert replaced(planned, job=job) == {}
 
 

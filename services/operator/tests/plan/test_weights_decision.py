@@ -6,9 +6,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from noctaya_operator.decide.weights import Backend, State, WeightsFacts, decide_weights
+from noctaya_operator.decide.weights import Backend, State
 from noctaya_operator.plan.download import JobState, failure_message, failure_time, job_state
-from samples import FROM_ALPHA, OCI, backend, objects, plan, service
+from samples import FROM_ALPHA, OCI, backend, objects, plan, service, weights_decision
 
 COMPLETE = {"status": {"conditions": [{"type": "Complete", "status": "True"}]}}
 FAILED = {
@@ -89,13 +89,13 @@ def test_o6_no_accelerator_waits_for_weights_and_no_model_that_serves_is_stopped
     planned: Any, job: Any, state: State, from_zero: Backend, serves: Backend
 ) -> None:
     for serving, meaning in ((0, from_zero), (1, serves)):
-        decision = decide_weights(planned, WeightsFacts(job=made(planned, job), serving=serving), now=NOW)
+        decision = weights_decision(planned, job=made(planned, job), serving=serving, now=NOW)
         assert (decision.state, decision.backend) == (state, meaning)
 
 
 def test_a_service_that_does_not_prewarm_is_never_held() -> None:
     for serving in (0, 1):
-        decision = decide_weights(plan(), WeightsFacts(job=RUNNING, serving=serving), now=NOW)
+        decision = weights_decision(plan(), job=RUNNING, serving=serving, now=NOW)
         assert (decision.state, decision.backend) == (State.UNPLANNED, FREE)
 
 
@@ -103,5 +103,7 @@ def test_a_service_that_does_not_prewarm_is_never_held() -> None:
 def test_o6_replicas_that_read_these_weights_already_need_no_patience(job: Any) -> None:
     other = plan(service(uri="hf://org/other", cache={"prewarm": True}))
     for running, meaning in ((OPTIONAL, FREE), (other, KEPT)):
-        facts = WeightsFacts(job=made(OPTIONAL, job), serving=1, backend=backend(running))
-        assert decide_weights(OPTIONAL, facts, now=NOW).backend is meaning
+        decision = weights_decision(
+            OPTIONAL, job=made(OPTIONAL, job), serving=1, backend=backend(running), now=NOW
+        )
+        assert decision.backend is meaning

@@ -17,10 +17,9 @@ from noctaya_api.conditions import StepReason
 from noctaya_api.gateway_services import ListedService, NotAServiceList, ServiceList, parse_service_list
 from noctaya_api.operations_port import operations_port
 
+from noctaya_operator.apply.writer import ObjectWriter
 from noctaya_operator.decide.gateway_owners import check_gateway_ownership, owner_references
-from noctaya_operator.decide.writes import owned
-from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.errors import ApiError, NotFound
+from noctaya_operator.decide.writes import Verb, Write, owned
 from noctaya_operator.kube.objects import (
     Key,
     Object,
@@ -31,15 +30,12 @@ from noctaya_operator.kube.objects import (
     uid_of,
 )
 from noctaya_operator.kube.pods import address_of, is_ready
-from noctaya_operator.kube.resources import PODS
-from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.object_names import ObjectRef, deployment_ref, documents_ref
 from noctaya_operator.observe.documents import loop_time
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.poller import Fetch, Unanswered, pod_url
 from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.plan.allowed_metadata import allowed_metadata
-from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.render.common_metadata import asked_metadata, recorded_metadata, with_common_metadata
 from noctaya_operator.render.shards import KEYS, REMOTE, SHARDS, digest_of
 from noctaya_operator.render.shared_gateway import has_keys, render_shard
@@ -54,34 +50,26 @@ ANSWER_TIMEOUT: Final = 0.5
 class Courier:
     """Writes and delivers the documents of all LLMGateways."""
 
-    client: KubeClient
     live: LiveObjects
+    writer: ObjectWriter
     fetch: Fetch
     gateways: SharedGateways
-    metrics: OperatorMetrics
     allowed_metadata_keys: tuple[str, ...]
     arrived: Callable[[Key], None] = lambda service: None
     """Called with a service once all Pods have its document, or there is news of its fallback or its keys."""
 
     async def write(self, gateway: Object, ref: ObjectRef, data: Mapping[str, str]) -> None:
         """Create or replace one ConfigMap. Raises PlanError and StepFailed."""
-        try:
-            live = self.live.cached(ref) or await self.live.fetch(ref, StepReason.APPLY_SERVICE_DOCUMENTS)
-            check_gateway_ownership(live, gateway, ref=ref)
-            owners = self._references(gateway, live)
-            desired = owned(render_shard(ref, key_of(gateway).name, data), gateway, owners)
-            common = allowed_metadata(asked_metadata(gateway), self.allowed_metadata_keys)
-            desired = with_common_metadata(desired, common)
-            if live is None:
-                answer = await self.client.create(desired, field_manager=names.FIELD_MANAGER)
-            else:
-                desired["metadata"]["resourceVersion"] = resource_version_of(live)
-                answer = await self.client.replace(desired, field_manager=names.FIELD_MANAGER)
-        except ApiError as error:
-            self.live.forget(ref)
-            raise StepFailed(StepReason.APPLY_SERVICE_DOCUMENTS, ref, error) from error
-        self.live.wrote(ref, answer)
-        self.metrics.wrote(ref.resource, "create" if live is None else "update")
+        step = StepReason.APPLY_SERVICE_DOCUMENTS
+        live = self.live.cached(ref) or await self.live.fetch(ref, step)
+        check_gateway_ownership(live, gateway, ref=ref)
+        owners = self._references(gateway, live)
+        desired = owned(render_shard(ref, key_of(gateway).name, data), gateway, owners)
+        common = allowed_metadata(asked_metadata(gateway), self.allowed_metadata_keys)
+        desired = with_common_metadata(desired, common)
+        if live is not None:
+            desired["metadata"]["resourceVersion"] = resource_version_of(live)
+        await self.writer.write([Write(Verb.UPDATE if live else Verb.CREATE, ref, step, desired)])
 
     async def update_metadata(self, gateway: Object) -> None:
         """Write the ConfigMaps whose owners or commonMetadata have changed. Raises as `write`."""
@@ -134,14 +122,7 @@ class Courier:
         return delivery.next_poll()
 
     async def _nudge(self, pod: Object, text: str) -> None:
-        key, body = key_of(pod), {"metadata": {"annotations": {names.ANNOTATION_SERVICE_DOCUMENTS: text}}}
-        try:
-            await self.client.patch_merge(
-                PODS, key.namespace, key.name, body, field_manager=names.FIELD_MANAGER
-            )
-        except NotFound:
-            return
-        self.metrics.wrote(PODS, "patch")
+        await self.writer.annotate_pod(key_of(pod), {names.ANNOTATION_SERVICE_DOCUMENTS: text})
 
     async def _ask(self, gateway: Key, pods: Sequence[Object]) -> None:
         """Ask Pods for their revisions, which the answer about any one service contains."""

@@ -13,8 +13,7 @@ from noctaya_operator.kube.answers import Answers
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import Conflict, NotFound
 from noctaya_operator.kube.objects import Key, Object, generation_of, key_of, uid_of
-from noctaya_operator.kube.reflector import Reflector
-from noctaya_operator.kube.resources import Resource
+from noctaya_operator.kube.reflector import Reflector, without_managed_fields
 from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.ownership import merge_patch
 
@@ -33,19 +32,15 @@ class StatusWriter:
         metrics: counts writes.
     """
 
-    def __init__(
-        self, client: KubeClient, reflector: Reflector, resource: Resource, *, metrics: OperatorMetrics
-    ) -> None:
-        self.client = client
-        self._cache = reflector.cache
-        self._resource = resource
+    def __init__(self, client: KubeClient, reflector: Reflector, *, metrics: OperatorMetrics) -> None:
+        self._client = client
+        self._resource = reflector.resource
         self._metrics = metrics
-        self._answers: Answers[Key] = Answers()
-        reflector.subscribe(self._shown)
+        self._answers = Answers(reflector)
 
     def newest(self, key: Key) -> Object | None:
         """The object as the watch or the answer to our last write shows it."""
-        return self._answers.get(key) or self._cache.get(key)
+        return self._answers.newest(key)
 
     async def publish(self, obj: Object, status: Object) -> tuple[Object, bool]:
         """Write the status that was decided for `obj`; returns the object, and whether it was written.
@@ -62,11 +57,11 @@ class StatusWriter:
         with suppress(NotFound):
             for attempt in range(ATTEMPTS):
                 try:
-                    answer = await self.client.update_status({**current, "status": status})
+                    answer = await self._client.update_status({**current, "status": status})
                     return self._wrote("update_status", answer), True
                 except Conflict:
                     await asyncio.sleep(BASE_DELAY * 2.0**attempt)
-                    current = await self.client.get(self._resource, key.namespace, key.name)
+                    current = await self._client.get(self._resource, *key)
                     if uid_of(current) != uid_of(obj):
                         break
                     if attempt == ATTEMPTS - 1 or _basis(current) != _basis(obj):
@@ -76,21 +71,13 @@ class StatusWriter:
     async def patch(self, obj: Object, metadata: Object) -> Object:
         """Change the metadata unless the object has changed; returns it as it is now. Raises `ApiError`."""
         key, body = key_of(obj), merge_patch(obj, metadata)
-        answer = await self.client.patch_merge(
-            self._resource, key.namespace, key.name, body, field_manager=names.FIELD_MANAGER
-        )
+        answer = await self._client.patch_merge(self._resource, *key, body, field_manager=names.FIELD_MANAGER)
         return self._wrote("patch", answer)
 
     def _wrote(self, verb: str, answer: Object) -> Object:
         self._metrics.wrote(self._resource, verb)
-        answer.get("metadata", {}).pop("managedFields", None)
-        self._answers.keep(key_of(answer), answer, shown=self._cache.get(key_of(answer)))
+        self._answers.keep(without_managed_fields(answer))
         return answer
-
-    def _shown(self, old: Object | None, new: Object | None) -> None:
-        shown = new if new is not None else old
-        if shown is not None:
-            self._answers.caught_up(key_of(shown), old, new)
 
 
 def same_status(stored: Any, wanted: Mapping[str, Any]) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 
 from noctaya_api.conditions import EventAction
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, LLMServiceStatus
@@ -24,6 +24,7 @@ from noctaya_operator.report.events import Event, begins_to_give, events_of
 log = logging.getLogger(__name__)
 
 
+@dataclass
 class Reporter:
     """Publishes the status of services.
 
@@ -34,31 +35,19 @@ class Reporter:
         tracer: traces activations.
     """
 
-    def __init__(
-        self,
-        writer: StatusWriter,
-        recorder: EventRecorder,
-        *,
-        metrics: OperatorMetrics,
-        tracer: ActivationTracer,
-    ) -> None:
-        self._writer = writer
-        self._recorder = recorder
-        self._metrics = metrics
-        self._tracer = tracer
-        self._usage_pruned = False
-        """Whether the API server dropped `status.usage` from the last write: its CRD is an older one."""
-        self._traffic_pruned = False
-        """The same for `status.usage.traffic`."""
-
-    def newest(self, key: Key) -> Object | None:
-        """The service as we know it."""
-        return self._writer.newest(key)
+    writer: StatusWriter
+    recorder: EventRecorder
+    metrics: OperatorMetrics
+    tracer: ActivationTracer
+    _usage_pruned: bool = False
+    """Whether the API server dropped `status.usage` from the last write: its CRD is an older one."""
+    _traffic_pruned: bool = False
+    """The same for `status.usage.traffic`."""
 
     def forget(self, key: Key) -> None:
         """The service is gone: so are its series, and nothing more becomes known of its activation."""
-        self._metrics.forget(key)
-        self._tracer.settle(key)
+        self.metrics.forget(key)
+        self.tracer.settle(key)
 
     async def report(self, service: Object, status: LLMServiceStatus) -> None:
         """Write the status if it differs, with Events and metrics for the change. Raises `ApiError`."""
@@ -68,7 +57,7 @@ class Reporter:
         if self._traffic_pruned and same_status(service.get("status"), _without_traffic(wanted)):
             return
         try:
-            stored, written = await self._writer.publish(service, wanted)
+            stored, written = await self.writer.publish(service, wanted)
         except Invalid as error:
             self._refused(service, status, error)
             return
@@ -82,7 +71,7 @@ class Reporter:
     def emit(self, service: Object, events: Iterable[Event]) -> None:
         """Record Events about a service."""
         for event in events:
-            self._recorder.emit(service, **asdict(event))
+            self.recorder.emit(service, **asdict(event))
 
     def _note_pruning(self, sent: Object, kept: Object | None) -> None:
         if kept is None and not self._usage_pruned:
@@ -101,30 +90,25 @@ class Reporter:
         """
         log.warning("%s takes no status: %s", key_of(service), error.message)
         if (degraded := failure_of(status)) is not None:
-            self._recorder.emit(
-                service,
-                type="Warning",
-                reason=degraded.reason,
-                action=EventAction.REPORT_STATUS,
-                note=degraded.message,
-            )
+            warning = Event("Warning", degraded.reason, EventAction.REPORT_STATUS, degraded.message)
+            self.emit(service, [warning])
 
     def _account(self, service: Key, before: LLMServiceStatus, after: LLMServiceStatus) -> None:
         if begins_to_give(before, after):
-            self._metrics.gives(service)
+            self.metrics.gives(service)
         for record, old in finished_activations(before, after):
             spent = dict(phases(record)) if record.outcome is ActivationOutcome.SUCCEEDED else {}
             if old is None:
-                self._metrics.activated(service, record.outcome, wake=record.resident)
-                self._metrics.phases(service, spent, activation_id=record.id, wake=record.resident)
+                self.metrics.activated(service, record.outcome, wake=record.resident)
+                self.metrics.phases(service, spent, activation_id=record.id, wake=record.resident)
                 if spent:
-                    self._tracer.record(service, record)
+                    self.tracer.record(service, record)
             elif spent:
                 # Counted already, all but the phases that only gateways know, if they came later.
                 late = spent.keys() & {FIRST_BYTE, *DEVICE_PHASES} - dict(phases(old)).keys()
                 news = {phase: spent[phase] for phase in late}
-                self._metrics.phases(service, news, activation_id=record.id, wake=record.resident)
-                self._tracer.update(service, record)
+                self.metrics.phases(service, news, activation_id=record.id, wake=record.resident)
+                self.tracer.update(service, record)
 
 
 def _without_traffic(status: Object) -> Object:

@@ -100,6 +100,9 @@ class ObjectWriter:
             case Verb.CREATE_AT_ZERO:
                 at_zero = {**body, "spec": {**body["spec"], "replicas": 0}}
                 await self._apply(write, await self._create(ref, at_zero, names.CREATE_FIELD_MANAGER))
+            case Verb.UPDATE:
+                answer = await self._client.replace(body, field_manager=names.FIELD_MANAGER)
+                self._wrote(ref, "update", answer)
             case Verb.PATCH:
                 await self._patch(ref, body)
             case Verb.DELETE:
@@ -145,7 +148,7 @@ class ObjectWriter:
 
     async def _patch(self, ref: ObjectRef, body: Object) -> None:
         answer = await self._client.patch_merge(
-            ref.resource, ref.key.namespace, ref.key.name, body, field_manager=names.FIELD_MANAGER
+            ref.resource, *ref.key, body, field_manager=names.FIELD_MANAGER
         )
         self._wrote(ref, "patch", answer)
 
@@ -154,12 +157,7 @@ class ObjectWriter:
     ) -> None:
         with suppress(NotFound):
             await self._client.delete(
-                ref.resource,
-                ref.key.namespace,
-                ref.key.name,
-                uid=uid_of(live),
-                propagation=propagation,
-                grace=grace,
+                ref.resource, *ref.key, uid=uid_of(live), propagation=propagation, grace=grace
             )
             self._metrics.wrote(ref.resource, "delete")
         self._live.forget(ref)

@@ -25,6 +25,7 @@ from noctaya_api.quantity import parse_quantity
 from pydantic_core import to_json
 
 from noctaya_operator.kube.objects import Object, annotations_of
+from noctaya_operator.kube.pods import containers_of
 
 _KEYS: Final[Mapping[str, tuple[str, ...]]] = {
     "containers": ("name",),
@@ -98,11 +99,11 @@ def differs(desired: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
     return False
 
 
-def owned_fields(live: Mapping[str, Any], *, manager: str = names.FIELD_MANAGER) -> Mapping[str, Any]:
-    """The fields that `manager` applied, in the server's notation (`fieldsV1`)."""
+def owned_fields(live: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The fields that the operator applied, in the server's notation (`fieldsV1`)."""
     for entry in managers(live):
         if (
-            entry.get("manager") == manager
+            entry.get("manager") == names.FIELD_MANAGER
             and entry.get("operation") == "Apply"
             and not entry.get("subresource")
         ):
@@ -268,8 +269,7 @@ def pulls_hash(job: Mapping[str, Any]) -> str:
     if recorded := annotations_of(job).get(_PULLS_HASH):
         return recorded
     pod = job["spec"]["template"]["spec"]
-    containers = [*(pod.get("initContainers") or ()), *pod["containers"]]
-    images = {container["name"]: container["image"] for container in containers}
+    images = {container["name"]: container["image"] for container in containers_of(pod)}
     secrets = sorted({secret["name"] for secret in pod.get("imagePullSecrets") or ()})
     return hashlib.sha256(json.dumps([images, secrets], sort_keys=True).encode()).hexdigest()[:32]
 

@@ -165,6 +165,11 @@ class BackendState:
         """Whether there is anything of a backend."""
         return self.replicas > 0 or self.ready > 0 or bool(self.pods)
 
+    @property
+    def busy(self) -> bool:
+        """Whether a replica runs or is wanted."""
+        return self.present or self.desired > 0
+
 
 def backend_symptom(state: BackendState, of_pods: Iterable[Finding]) -> Finding:
     """Find the most urgent among the symptoms of the Deployment, the claim and the Pods."""

@@ -37,12 +37,10 @@ from noctaya_operator.decide.variants import decide_variants
 from noctaya_operator.decide.weights import (
     awaiting_check,
     decide_weights,
-    is_cache_lost,
     owner_delay,
     remember_left_out,
     remember_replaced,
     unused_claim,
-    weights_facts,
 )
 from noctaya_operator.decide.writes import Write, delete_if_ours, needs_dry_run
 from noctaya_operator.facts.facts import Facts, FrontendFacts
@@ -113,15 +111,14 @@ def decide(facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False) -
         _check_cluster(facts)
 
         # A failed start gets a repair, which may ask for new weights or for another node.
-        repair = next_repair(facts, judgment, is_cache_lost=is_cache_lost(facts.plan, weights_facts(facts)))
+        repair = next_repair(facts, judgment)
         writes += remember_repair(facts, repair)
         plan = plan_in_repair(_placed_plan(facts), repair)
 
         # The weights and the adapters say whether an engine may start.
-        cache = weights_facts(facts, repair)
-        check = check_source(facts, plan, cache)
+        check = check_source(facts, plan)
         writes += [*remember_replaced(facts), *remember_left_out(facts), *check.writes]
-        weights = awaiting_check(plan, cache) if check.pending else decide_weights(plan, cache, now=facts.now)
+        weights = awaiting_check(facts, plan) if check.pending else decide_weights(facts, plan, repair)
         adapters = decide_adapters(facts, plan, weights, repair)
         held = adapters.backend.held
 

@@ -18,7 +18,7 @@ from noctaya_operator.decide.writes import Verb, Write
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of, owner_reference
 from noctaya_operator.kube.pods import finished
 from noctaya_operator.kube.resources import HPAS, JOBS, PODS, PVCS
-from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.ownership import is_orphan_of, is_ownerless, merge_patch
 from noctaya_operator.plan.prewarm import mentions
 from noctaya_operator.render.agent_containers import STAGING
@@ -75,14 +75,8 @@ def leftovers(service: Object, hpa: Object | None, pods: Iterable[Object]) -> It
     if hpa and is_ownerless(hpa) and labels_of(hpa).get(names.LABEL_LLMSERVICE) == name:
         ref = ObjectRef(HPAS, key_of(hpa))
         yield Write(Verb.DELETE, ref, StepReason.APPLY_SCALED_OBJECT, hpa, optional=True)
-    jobs = {
-        names.prewarm_job_name(name),
-        names.update_job_name(name),
-        names.image_pull_job_name(name),
-        names.source_check_job_name(name),
-        names.repair_job_name(name),
-        names.adapter_job_name(name),
-    }
+    named = ObjectNames(service=name, namespace=key_of(service).namespace)
+    jobs = {ref.key.name for ref in named.all() if ref.resource == JOBS}
     for pod in pods:
         if labels_of(pod).get(_JOB_NAME) in jobs and finished(pod) and is_orphan_of(pod, service):
             ref = ObjectRef(PODS, key_of(pod))

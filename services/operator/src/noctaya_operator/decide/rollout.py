@@ -18,20 +18,29 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
+from noctaya_api.messages.probe import Mode
 from noctaya_core.cluster.quotas import is_quota_full
 
 from noctaya_operator.cluster.symptoms import BackendState
-from noctaya_operator.decide.update.pull_ahead import JOB_DELAY, pull_progress
+from noctaya_operator.decide.image_pull import JOB_DELAY, pull_progress
 from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
 from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.pod_wait import is_node_coming
 from noctaya_operator.intent.adoption import restore_long_wait
 from noctaya_operator.judge.judgment import Judgment
-from noctaya_operator.judge.probe import Purpose
 from noctaya_operator.judge.stamp import with_stamp
 from noctaya_operator.judge.verdict import Failed, Progressing, Serving, StartVerdict, Waiting
-from noctaya_operator.kube.objects import Object, condition_of, deleting, key_of, labels_of, metadata_of
+from noctaya_operator.kube.objects import (
+    Object,
+    condition_of,
+    created_at,
+    deleted_at,
+    deleting,
+    key_of,
+    labels_of,
+    metadata_of,
+)
 from noctaya_operator.kube.pods import active, ip_of, node_of, template_of
 from noctaya_operator.kube.resources import CLAIM_TEMPLATES, PODS
 from noctaya_operator.object_names import ObjectRef
@@ -99,7 +108,7 @@ def _strategy(facts: Facts, judgment: Judgment) -> Rollout:
         surge = rollout.surge and can_surge(facts.plan)
     else:
         surge = rollout.surge or not _stop_helps(facts, update, verdict)
-    return replace(rollout, surge=surge, awaits_answer=judgment.probe.purpose is Purpose.PROVE)
+    return replace(rollout, surge=surge, awaits_answer=judgment.probe.purpose is Mode.PROVE)
 
 
 def quick_removals(facts: Facts, writes: Sequence[Write]) -> Iterator[Write]:
@@ -154,7 +163,7 @@ def _by_room(facts: Facts, backend: BackendState) -> Rollout:
     if blocked is None or is_node_coming(facts.pod_wait):
         return Rollout(surge=True)
     # The room of a Pod that is leaving, or has just left, may be all that the new one needs.
-    freed = [_time(pod, "deletionTimestamp", facts) + TERMINATION_TIMEOUT for pod in filter(deleting, pods)]
+    freed = [end + TERMINATION_TIMEOUT for end in filter(None, map(deleted_at, pods))]
     deadline = max(blocked, facts.replica_removed or blocked, *freed) + PLACEMENT_TIMEOUT
     remaining = (deadline - facts.now).total_seconds()
     return Rollout(surge=True, requeue_after=remaining) if remaining > 0 else Rollout(surge=False)
@@ -179,9 +188,4 @@ def _blocked_since(facts: Facts, deployment: Object, pods: list[Object]) -> Iter
     for pod in pods:
         # A Pod gets its address only after its volumes are mounted.
         if not node_of([pod]) or (facts.volume_contested and not ip_of(pod)):
-            yield _time(pod, "creationTimestamp", facts)
-
-
-def _time(pod: Object, field: str, facts: Facts) -> datetime:
-    text = metadata_of(pod).get(field)
-    return datetime.fromisoformat(text) if text else facts.now
+            yield created_at(pod, facts.now)

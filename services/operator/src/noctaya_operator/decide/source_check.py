@@ -8,21 +8,20 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from noctaya_api import names
 from noctaya_api.conditions import StepReason
 
-from noctaya_operator.decide.weights import WeightsFacts, conflicts_to_replace, reads_planned_weights
+from noctaya_operator.decide.weights import conflicts_to_replace, reads_planned_weights
 from noctaya_operator.decide.writes import Verb, Write, delete_if_ours, owned
 from noctaya_operator.facts.facts import Facts
-from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting
+from noctaya_operator.intent.consent import stored_hash
+from noctaya_operator.kube.objects import controlled_by, deleting
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.download import JobState, failure_message, job_state, last_report
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.plan.prewarm import NO_PRECEDENT, Prewarm, Way, plan_prewarm
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.common_metadata import with_common_metadata
-from noctaya_operator.render.order import customized
+from noctaya_operator.render.order import customized_job
 from noctaya_operator.render.prewarm import render_check_job
 from noctaya_operator.watched import pods_of
 
@@ -38,26 +37,25 @@ class SourceCheck:
     writes: tuple[Write, ...] = ()
 
 
-def check_source(facts: Facts, plan: ServicePlan, weights: WeightsFacts) -> SourceCheck:
+def check_source(facts: Facts, plan: ServicePlan) -> SourceCheck:
     """Start, await or remove the check. Raises PlanError if a new claim could not be filled."""
     ref = plan.names.source_check_job
-    download = _download(plan) if _would_lose_weights(plan, weights) else None
+    download = _download(plan) if _would_lose_weights(plan, facts) else None
     if download is None:
         removal = delete_if_ours([Obsolete(ref, _STEP)], facts.service, facts.objects)
         return SourceCheck(pending=False, writes=tuple(removal))
     _check_storage_class(facts)
-    wanted = customized(render_check_job(plan, download), plan.defaults, plan.pod_templates)
-    wanted = owned(with_common_metadata(wanted, plan.service.spec.common_metadata), facts.service)
+    wanted = owned(customized_job(render_check_job(plan, download), plan), facts.service)
     job = facts.objects.get(ref)
     if job is None:
-        if weights.busy and weights.serving and reads_planned_weights(plan, weights.backend):
+        if facts.backend.busy and facts.backend.serving and reads_planned_weights(plan, facts.deployment):
             # The claim stays while a replica runs. Until then, an outage of the source must not matter.
             return SourceCheck(pending=False)
         return SourceCheck(pending=True, writes=(Write(Verb.CREATE, ref, _STEP, wanted),))
     if deleting(job):
         return SourceCheck(pending=True)
     check_ownership(job, facts.service, ref=ref)
-    if _hash(job) != _hash(wanted) or not controlled_by(job, facts.service):
+    if stored_hash(job) != stored_hash(wanted) or not controlled_by(job, facts.service):
         return SourceCheck(pending=True, writes=(Write(Verb.DELETE, ref, _STEP, job),))
     if job_state(job) is JobState.FAILED:
         report = last_report(pods_of(job, facts.pods))
@@ -70,12 +68,12 @@ def check_source(facts: Facts, plan: ServicePlan, weights: WeightsFacts) -> Sour
     return SourceCheck(pending=job_state(job) is not JobState.COMPLETE)
 
 
-def _would_lose_weights(plan: ServicePlan, weights: WeightsFacts) -> bool:
+def _would_lose_weights(plan: ServicePlan, facts: Facts) -> bool:
     """Tell whether a claim that has a usable volume is about to be replaced."""
-    if weights.claim is None or deleting(weights.claim) or weights.stranded:
+    if facts.backend.claim is None or deleting(facts.backend.claim) or facts.cache.stranded:
         return False
-    is_bound = (weights.claim.get("status") or {}).get("phase") == "Bound"
-    return is_bound and bool(conflicts_to_replace(plan, weights))
+    is_bound = (facts.backend.claim.get("status") or {}).get("phase") == "Bound"
+    return is_bound and bool(conflicts_to_replace(plan, facts))
 
 
 def _download(plan: ServicePlan) -> Prewarm | None:
@@ -97,7 +95,3 @@ def _refusal(plan: ServicePlan, why: str) -> PlanError:
     claim = plan.names.cache_claim
     message = f"{claim} keeps its weights, because {why}. To give the weights up anyway, delete the claim"
     return PlanError(StepReason.CACHE, message)
-
-
-def _hash(job: Object) -> str | None:
-    return annotations_of(job).get(names.ANNOTATION_CREATE_ONCE_HASH)

@@ -9,16 +9,15 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
-from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
 from noctaya_core.gateway_environment import document_settings
 
-from noctaya_operator.decide.rollout import TERMINATION_TIMEOUT
+from noctaya_operator.facts.contenders import may_run
 from noctaya_operator.facts.facts import Facts, FrontendFacts
-from noctaya_operator.kube.objects import Object, labels_of, metadata_of
-from noctaya_operator.kube.pods import finished, is_ready
+from noctaya_operator.kube.objects import Object, labels_of
+from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, shards
@@ -41,11 +40,9 @@ def _awaits_plain_engine(facts: FrontendFacts) -> bool:
 
     They hold requests for it. Replaced now, they would refuse those if it loads for longer than they drain.
     """
-    objects, own = facts.objects, facts.plan.names
-    if not has_standby_label(objects.get(own.gateway, {})):
+    if not has_standby_label(facts.objects.get(facts.names.gateway, {})):
         return False
-    replicas = (objects.get(own.backend, {}).get("spec") or {}).get("replicas")
-    return bool(replicas) and not any(map(is_ready, _pods(facts, names.LABEL_RUNTIME)))
+    return bool(facts.backend.desired) and not any(map(is_ready, _pods(facts, names.LABEL_RUNTIME)))
 
 
 def turning_on(watched: Watched, plan: FrontendPlan) -> bool:
@@ -100,8 +97,4 @@ def switch_recheck(facts: Facts, plan: ServicePlan) -> float | None:
 def _pods(facts: FrontendFacts, label: str) -> list[Object]:
     """The Pods with this label that may still run. One on a lost node stays terminating for good."""
 
-    def overdue(pod: Object) -> bool:
-        end = metadata_of(pod).get("deletionTimestamp")
-        return end is not None and datetime.fromisoformat(end) + TERMINATION_TIMEOUT <= facts.now
-
-    return [pod for pod in facts.pods if label in labels_of(pod) and not (finished(pod) or overdue(pod))]
+    return [pod for pod in facts.pods if label in labels_of(pod) and may_run(pod, facts.now)]

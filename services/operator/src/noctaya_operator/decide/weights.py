@@ -7,7 +7,7 @@ one. The state is read from the Job in each pass.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -31,8 +31,8 @@ from noctaya_operator.kube.objects import (
     Object,
     annotations_of,
     created_at,
+    deleted_at,
     deleting,
-    metadata_of,
     time_of,
     uid_of,
 )
@@ -114,36 +114,6 @@ _BACKEND_BY_STATE: Final[Mapping[State, tuple[Backend, Backend]]] = {
 
 
 @dataclass(frozen=True, kw_only=True)
-class WeightsFacts:
-    """What the cluster shows of the weights of one service."""
-
-    job: Object | None = None
-    """The prewarm Job."""
-    pods: Sequence[Object] = ()
-    """Its Pods, including finished ones."""
-    claim: Object | None = None
-    """The claim of the service's own."""
-    backend: Object | None = None
-    """The backend's Deployment."""
-    serving: int = 0
-    """Replicas that have loaded a model."""
-    busy: bool = False
-    """Whether a replica runs or is wanted."""
-    growing: frozenset[str] = frozenset()
-    """StorageClasses whose volumes can grow."""
-    lost: bool = False
-    """Whether the weights are gone with their node, or a repair has found them missing or damaged."""
-    awaits_owner: bool = False
-    """Whether the claim was deleted less than `OWNER_DELAY` ago."""
-    stranded: bool = False
-    """Whether a Pod waits for the claim, and no node can reach the claim any more."""
-    replicas: Sequence[Object] = ()
-    """The active Pods of the backend."""
-    denied: bool = False
-    """Whether admission refuses the Job's Pod."""
-
-
-@dataclass(frozen=True, kw_only=True)
 class Replacement:
     """An object that is deleted and recreated."""
 
@@ -166,34 +136,13 @@ class WeightsDecision:
     """Seconds until a download that failed is tried again; None when none is."""
 
 
-def weights_facts(facts: Facts, repair: RepairStatus | None = None) -> WeightsFacts:
-    """Pick the facts about the weights. The download that a `repair` repeats counts as lost."""
-    backend = facts.backend
-    job = facts.objects.get(facts.plan.names.prewarm_job)
-    is_repeated = repair and facts.job and is_downloading(repair) and repair.job == uid_of(facts.job)
-    return WeightsFacts(
-        job=job,
-        pods=pods_of(job, facts.pods),
-        claim=backend.claim,
-        backend=backend.deployment,
-        serving=backend.serving,
-        busy=backend.present or backend.desired > 0,
-        growing=facts.growing_classes,
-        lost=facts.cache.node_lost or bool(is_repeated),
-        awaits_owner=owner_delay(facts) is not None,
-        stranded=bool(facts.cache.stranded),
-        replicas=backend.pods,
-        denied=bool(facts.job_denial),
-    )
-
-
-def awaiting_check(plan: ServicePlan, weights: WeightsFacts) -> WeightsDecision:
+def awaiting_check(facts: Facts, plan: ServicePlan) -> WeightsDecision:
     """Leave claim, download and engine as they are, so that the model still wakes if the check fails."""
     claim = plan.names.cache_claim
     note = f"{claim} is replaced once {plan.names.source_check_job} has found the source readable"
     return WeightsDecision(
         state=State.MISSING,
-        backend=Backend.KEPT if weights.busy else Backend.PARKED,
+        backend=Backend.KEPT if facts.backend.busy else Backend.PARKED,
         replaced=(
             Replacement(ref=plan.names.prewarm_job, waits=True),
             Replacement(ref=claim, waits=True, note=note),
@@ -201,13 +150,16 @@ def awaiting_check(plan: ServicePlan, weights: WeightsFacts) -> WeightsDecision:
     )
 
 
-def decide_weights(plan: ServicePlan, weights: WeightsFacts, *, now: datetime) -> WeightsDecision:
-    """The state of the weights, and the objects to replace."""
-    retry = _retry_after(plan, weights.job, now=now)
-    claim = tuple(_claim_replaced(plan, weights))
-    claim_goes = bool(claim) and deleting(weights.claim or {})
-    restart = is_cache_lost(plan, weights) or retry == 0 or any(not entry.waits for entry in claim)
-    replaced, job, prewarm = claim, weights.job, plan.prewarm
+def decide_weights(facts: Facts, plan: ServicePlan, repair: RepairStatus | None) -> WeightsDecision:
+    """The state of the weights, and the objects to replace, such as the download that a `repair` repeats."""
+    job = facts.objects.get(plan.names.prewarm_job)
+    prewarm = plan.prewarm
+    retry = _retry_after(plan, job, now=facts.now)
+    claim = tuple(_claim_replaced(plan, facts))
+    claim_goes = bool(claim) and deleting(facts.backend.claim or {})
+    is_repeated = repair and facts.job and is_downloading(repair) and repair.job == uid_of(facts.job)
+    restart = is_cache_lost(facts) or is_repeated or retry == 0 or any(not entry.waits for entry in claim)
+    replaced = claim
     if prewarm and not job and claim_goes:
         # A new Job's Pod could not be scheduled before the new claim is there.
         replaced = (Replacement(ref=plan.names.prewarm_job, waits=True), *claim)
@@ -218,36 +170,37 @@ def decide_weights(plan: ServicePlan, weights: WeightsFacts, *, now: datetime) -
         and (
             restart
             or deleting(job)
-            or was_evicted(job, weights.pods)
-            or _outdated(plan, prewarm, job, weights)
+            or was_evicted(job, facts.job_pods)
+            or _outdated(plan, prewarm, job, facts)
             or _lacks_files(plan, prewarm, job)
-            or _pin_is_gone(job, weights)
-            or _report_is_lost(plan, job, weights)
+            or _pin_is_gone(job, facts)
+            or _report_is_lost(plan, job, facts)
         )
     ):
         replaced = (Replacement(ref=plan.names.prewarm_job, waits=deleting(job)), *claim)
-    state = State.MISSING if replaced else _state(plan, weights.job)
-    backend = _BACKEND_BY_STATE[state][weights.serving > 0]
-    if backend is Backend.KEPT and reads_planned_weights(plan, weights.backend):
+    state = State.MISSING if replaced else _state(plan, job)
+    backend = _BACKEND_BY_STATE[state][facts.backend.serving > 0]
+    if backend is Backend.KEPT and reads_planned_weights(plan, facts.deployment):
         backend = Backend.FREE
     return WeightsDecision(
         state=state, backend=backend, replaced=replaced, retry_after=None if replaced else retry
     )
 
 
-def is_cache_lost(plan: ServicePlan, weights: WeightsFacts) -> bool:
+def is_cache_lost(facts: Facts) -> bool:
     """Tell whether the Job has to go now, because the volume or the node that it has filled is lost."""
+    plan = facts.plan
     cache = plan.service.spec.cache
-    if weights.lost or (weights.stranded and cache.replace_stranded):
+    if facts.cache.node_lost or (facts.cache.stranded and cache.replace_stranded):
         return True
-    if weights.awaits_owner or plan.cache is None or plan.cache.access_mode is None:
+    if owner_delay(facts) is not None or plan.cache is None or plan.cache.access_mode is None:
         return False
-    if deleting(weights.claim or {}):
+    if deleting(facts.backend.claim or {}):
         # Even a finished Pod keeps its claim. Kubernetes itself removes the Pods of a node that has left.
-        return bool(weights.pods) and (plan.consent.new_claim or cache.replace)
+        return bool(facts.job_pods) and (plan.consent.new_claim or cache.replace)
     # A download may rent a node, so a cache that was lost with its node is filled on demand.
-    is_wanted = weights.busy or not cache.replace_stranded
-    return is_wanted and claim_lost_at(weights.claim, weights.job) is not None
+    is_wanted = facts.backend.busy or not cache.replace_stranded
+    return is_wanted and claim_lost_at(facts.backend.claim, facts.job) is not None
 
 
 def owner_delay(facts: Facts) -> float | None:
@@ -264,8 +217,8 @@ def claim_lost_at(claim: Object | None, job: Object | None) -> datetime | None:
     done = completion_time(job)
     if claim is None or done is None or only_resolves(job or {}):
         return None
-    made = time_of(metadata_of(claim).get("creationTimestamp")) or done
-    return made if made > done else time_of(metadata_of(claim).get("deletionTimestamp"))
+    made = created_at(claim, done)
+    return made if made > done else deleted_at(claim)
 
 
 def _state(plan: ServicePlan, job: Object | None) -> State:
@@ -294,18 +247,18 @@ def reads_planned_weights(plan: ServicePlan, backend: Object | None) -> bool:
     return mentions(pod, plan.prewarm.target) and mentions(pod, plan.prewarm.revision)
 
 
-def _pin_is_gone(job: Object, weights: WeightsFacts) -> bool:
+def _pin_is_gone(job: Object, facts: Facts) -> bool:
     """Tell whether the source has lost the Job's revision. A new pin would restart a replica that serves."""
     done = completion_time(job)
-    if done is None or weights.serving:
+    if done is None or facts.backend.serving:
         return False
-    later = [pod for pod in weights.replicas if created_at(pod, done) >= done]
+    later = [pod for pod in facts.backend_pods if created_at(pod, done) >= done]
     return any((report := last_report([pod])) and report.reason == REVISION_GONE for pod in later)
 
 
-def _report_is_lost(plan: ServicePlan, job: Object, weights: WeightsFacts) -> bool:
+def _report_is_lost(plan: ServicePlan, job: Object, facts: Facts) -> bool:
     """Tell whether the Pod that found the revision went before it was read, as with a removed node."""
-    return only_resolves(job) and not weights.pods and _state(plan, job) is State.UNNAMED
+    return only_resolves(job) and not facts.job_pods and _state(plan, job) is State.UNNAMED
 
 
 def unused_claim(facts: Facts, backend: BackendState, state: State) -> Iterator[Obsolete]:
@@ -317,43 +270,45 @@ def unused_claim(facts: Facts, backend: BackendState, state: State) -> Iterator[
         yield Obsolete(plan.names.cache_claim, StepReason.APPLY_CACHE_PVC)
 
 
-def _claim_replaced(plan: ServicePlan, weights: WeightsFacts) -> Iterator[Replacement]:
+def _claim_replaced(plan: ServicePlan, facts: Facts) -> Iterator[Replacement]:
     """The claim, if it is stranded or conflicts with the plan, and its owner allows replacing it for that.
 
     A claim that only conflicts waits while replicas run.
     """
     ref, cache = plan.names.cache_claim, plan.service.spec.cache
-    if weights.claim is None or plan.cache is None or plan.cache.access_mode is None:
+    if facts.backend.claim is None or plan.cache is None or plan.cache.access_mode is None:
         return
-    if deleting(weights.claim) and (plan.consent.new_claim or cache.replace or cache.replace_stranded):
+    if deleting(facts.backend.claim) and (plan.consent.new_claim or cache.replace or cache.replace_stranded):
         yield Replacement(ref=ref, waits=True, note=f"{ref} {BEING_RECREATED}")
         return
-    if weights.stranded and cache.replace_stranded:
+    if facts.cache.stranded and cache.replace_stranded:
         yield Replacement(ref=ref, waits=False)
         return
-    if conflicts := conflicts_to_replace(plan, weights):
-        note = f"{ref} is replaced once no replica runs: {', '.join(conflicts)}" if weights.busy else ""
-        yield Replacement(ref=ref, waits=weights.busy, note=note)
+    if conflicts := conflicts_to_replace(plan, facts):
+        note = f"{ref} is replaced once no replica runs: {', '.join(conflicts)}" if facts.backend.busy else ""
+        yield Replacement(ref=ref, waits=facts.backend.busy, note=note)
 
 
-def conflicts_to_replace(plan: ServicePlan, weights: WeightsFacts) -> list[str]:
+def conflicts_to_replace(plan: ServicePlan, facts: Facts) -> list[str]:
     """List the changes that the claim can't follow, if its owner allows a new claim for them."""
-    if weights.claim is None or plan.cache is None or plan.cache.access_mode is None:
+    if facts.backend.claim is None or plan.cache is None or plan.cache.access_mode is None:
         return []
     if not plan.consent.new_claim or plan.service.spec.cache.retain:
         return []
     wanted = render_claim(plan, plan.cache)
     return list(
-        claim_conflicts(wanted, weights.claim, growing=weights.growing, larger=plan.consent.larger_claim)
+        claim_conflicts(
+            wanted, facts.backend.claim, growing=facts.growing_classes, larger=plan.consent.larger_claim
+        )
     )
 
 
-def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, weights: WeightsFacts) -> bool:
+def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, facts: Facts) -> bool:
     """Whether the Job may go because it is for other weights, or is stuck where a new one would not be."""
     # No weights are lost with a Job that only pins a revision, or where no replica needs its download.
     replace = plan.consent.new_job or prewarm.per_replica or only_resolves(job)
     state = job_state(job)
-    pods = [pod for pod in weights.pods if (pod.get("status") or {}).get("phase") != "Failed"]
+    pods = [pod for pod in facts.job_pods if (pod.get("status") or {}).get("phase") != "Failed"]
     if state is JobState.COMPLETE and not replace:
         return False
     wanted = with_pod_templates(render_prewarm_job(plan, prewarm), plan.pod_templates)
@@ -370,7 +325,7 @@ def _outdated(plan: ServicePlan, prewarm: Prewarm, job: Object, weights: Weights
             return not job_conflict(plan, wanted, job)
     # It would try for hours to run an image that a new Job gets from elsewhere.
     reasons = (pod_symptom(pod, container=names.CONTAINER_PREWARM).reason for pod in pods)
-    is_stuck = weights.denied or ObservationReason.IMAGE_PULL_FAILED in reasons
+    is_stuck = bool(facts.job_denial) or ObservationReason.IMAGE_PULL_FAILED in reasons
     return is_stuck and pulls_hash(job) != pulls_hash(wanted)
 
 
@@ -442,8 +397,7 @@ def _retry_after(plan: ServicePlan, job: Object | None, *, now: datetime) -> flo
     failed = time_of(failure_time(job))
     if failed is None:
         return MIN_RETRY_DELAY
-    started = time_of((job.get("status") or {}).get("startTime"))
-    started = started or time_of(metadata_of(job).get("creationTimestamp")) or failed
+    started = time_of((job.get("status") or {}).get("startTime")) or created_at(job, failed)
     pause = min(MAX_RETRY_DELAY, max(MIN_RETRY_DELAY, (failed - started).total_seconds()))
     if plan.prewarm is not None and plan.prewarm.repairs:
         pause = max(MIN_RETRY_DELAY, pause / 10)  # the same download has worked before

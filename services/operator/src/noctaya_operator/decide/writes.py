@@ -38,6 +38,7 @@ class Verb(StrEnum):
     CREATE = "create"
     CREATE_AT_ZERO = "create at zero"
     """See `WriteMode.CREATE_AT_ZERO`."""
+    UPDATE = "update"
     PATCH = "patch"
     DELETE = "delete"
     DELETE_NOW = "delete now"

@@ -24,9 +24,10 @@ from noctaya_operator.kube.objects import (
     changed_at,
     condition_holds,
     condition_of,
+    deleted_at,
     deleting,
-    time_of,
 )
+from noctaya_operator.kube.pods import finished
 from noctaya_operator.plan.autoscaling import last_active, paused_by_user
 from noctaya_operator.plan.trial import is_on_trial
 
@@ -156,8 +157,14 @@ def warm_at(policy: Policy, scaled_object: Object, live: Sequence[Object]) -> fl
 
 def gone_by(pod: Object) -> float | None:
     """When a terminating Pod must be gone; None for any other. `deletionTimestamp` includes its grace."""
-    end = time_of(pod["metadata"].get("deletionTimestamp"))
+    end = deleted_at(pod)
     return end.timestamp() + LOST_AFTER if end else None
+
+
+def may_run(pod: Object, now: datetime) -> bool:
+    """Tell whether a Pod is neither finished nor on a lost node."""
+    lost = gone_by(pod)
+    return not finished(pod) and (lost is None or now.timestamp() < lost)
 
 
 def last_active_time(scaled_object: Object) -> float:

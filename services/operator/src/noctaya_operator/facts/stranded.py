@@ -15,8 +15,17 @@ from typing import Final
 from noctaya_api import names
 
 from noctaya_operator.facts.autoscaler_events import NODE_TIME
-from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of, metadata_of, time_of
+from noctaya_operator.kube.objects import (
+    Object,
+    annotations_of,
+    created_at,
+    key_of,
+    labels_of,
+    metadata_of,
+    time_of,
+)
 from noctaya_operator.kube.pods import container_status, state_of
+from noctaya_operator.plan.download import completion_time
 from noctaya_operator.render.frontend import ACCELERATOR_NODE_LABELS
 from noctaya_operator.room.placement import can_mount
 
@@ -74,7 +83,7 @@ def never_had(node: Object, devices: Collection[str], *, now: datetime) -> bool:
 
     The kubelet keeps listing a resource, with an amount of zero, while the plugin is down.
     """
-    joined = time_of(metadata_of(node).get("creationTimestamp")) or now
+    joined = created_at(node, now)
     vendors = {device.partition("/")[0] for device in devices}
     return (
         bool(devices)
@@ -100,5 +109,5 @@ def seconds_without_weights(pod: Object, now: datetime) -> float | None:
 def joined_after(node: Object, job: Object) -> bool:
     """Say whether a node is younger than a finished download, and so may have only the name of its node."""
     joined = time_of(metadata_of(node).get("creationTimestamp"))
-    done = time_of((job.get("status") or {}).get("completionTime"))
+    done = completion_time(job)
     return joined is not None and done is not None and joined > done

@@ -24,7 +24,7 @@ from noctaya_core.pod_template.merge import container_of
 
 from noctaya_operator.cluster.drift import pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.kube.objects import Object, condition_of
-from noctaya_operator.kube.pods import template_of
+from noctaya_operator.kube.pods import containers_of, template_of
 from noctaya_operator.plan.prewarm import mentions
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.engine_trust import restore_no_hub_trust, restore_visible_cards
@@ -115,10 +115,7 @@ def _with_running_amounts(desired: Object, live: Object, plan: ServicePlan) -> O
     """Keep the resources of our init containers when a LimitRange changes, unless it refuses a Pod."""
     layers = (*plan.pod_templates.prewarm, *plan.pod_templates.engine)
     pods = [layer.template.get("spec") or {} for layer in layers]
-    patches = (
-        each for pod in pods for kind in ("initContainers", "containers") for each in pod.get(kind) or ()
-    )
-    chosen = {each.get("name") for each in patches if "resources" in each}
+    chosen = {each.get("name") for pod in pods for each in containers_of(pod) if "resources" in each}
     failure = condition_of(live, "ReplicaFailure")
     if failure.get("status") == "True" and re.search(" per (Container|Pod) ", str(failure.get("message"))):
         return desired
@@ -201,7 +198,7 @@ def _restore_mirror_host(pod: Object, running: Object, plan: ServicePlan) -> Non
 def _restore_order(pod: Object, running: Object) -> None:
     """Keep the order of variables. One from a Pod template moves up when a new version sets it too."""
     former = _env_by_container(running)
-    for container in (*pod.get("initContainers", ()), *pod["containers"]):
+    for container in containers_of(pod):
         order = [entry["name"] for entry in former.get(container["name"], ())]
         entries = {entry["name"]: entry for entry in container.get("env", ())}
         if entries.keys() & _NEWLY_SET and entries.keys() <= set(order):
@@ -209,8 +206,7 @@ def _restore_order(pod: Object, running: Object) -> None:
 
 
 def _env_by_container(pod: Object) -> dict[str, list[Object]]:
-    containers = (each for kind in ("initContainers", "containers") for each in pod.get(kind) or ())
-    return {each["name"]: each.get("env") or [] for each in containers}
+    return {each["name"]: each.get("env") or [] for each in containers_of(pod)}
 
 
 def _variables_of(template: Mapping[str, Any]) -> list[str]:

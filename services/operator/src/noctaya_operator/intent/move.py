@@ -142,7 +142,7 @@ def _joining_step(state: GatewayState) -> Step:
 def keys_mounted(plan: FrontendPlan, member: Membership) -> bool:
     """Whether every ready Pod of the LLMGateway has the key files that the service needs."""
     gateway = member.gateway.name if member.gateway else ""
-    return has_keys(gateway, member.deployment, member.pods, key_files(plan).values())
+    return has_keys(gateway, member.deployment, member.pods, key_files(plan.endpoint).values())
 
 
 def keys_of(watched: Watched, service: LLMService) -> ClientKeys:

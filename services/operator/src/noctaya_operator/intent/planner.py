@@ -11,8 +11,7 @@ from noctaya_core.scaling.override import Override
 from pydantic import ValidationError
 
 from noctaya_operator.defaults import Defaults
-from noctaya_operator.intent.catch_up import caught_up
-from noctaya_operator.intent.choice import Choice, choose
+from noctaya_operator.intent.choice import Choice, caught_up, choose
 from noctaya_operator.intent.jobs import with_own_job
 from noctaya_operator.kube.objects import Key, Object, key_of, metadata_of
 from noctaya_operator.plan.adapter_record import AdapterRecord, stored_record
@@ -42,8 +41,7 @@ class Runtimes(Protocol):
 class _Planned(NamedTuple):
     manifest: Object
     service: LLMService
-    precedent: Precedent
-    adapters: AdapterRecord
+    arguments: tuple[object, ...]
     plan: ServicePlan
 
 
@@ -119,7 +117,7 @@ class Planner:
     ) -> ServicePlan:
         last = self._planned.get(key_of(manifest))
         arguments = (manifest, precedent, override, adapters)
-        if last and (last.manifest, last.precedent, last.plan.override, last.adapters) == arguments:
+        if last and last.arguments == arguments:
             return last.plan
         pinned = parsed.spec.runtime.name
         if pinned and (why := self._runtimes.broken.get(pinned)):
@@ -132,7 +130,7 @@ class Planner:
             override=override,
             adapter_record=adapters,
         )
-        self._planned[key_of(manifest)] = _Planned(manifest, parsed, precedent, adapters, plan)
+        self._planned[key_of(manifest)] = _Planned(manifest, parsed, arguments, plan)
         if len(self._planned) > MAX_PLANS:
             del self._planned[next(iter(self._planned))]
         return plan

@@ -11,6 +11,7 @@ Only gateways see a wake from standby, so its record is made from their lists al
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -77,7 +78,7 @@ class ActivationFacts:
     problem: str | None
     """What stands in the way, None when nothing does."""
     missed_turn: bool = False
-    nodes_requested: Mapping[str, str] | None = None
+    nodes_requested: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """When an autoscaler began to add a node for a Pod, by the Pod's name."""
     gateways: Sequence[ListedActivation] = ()
     """What gateways tell of their activations."""
@@ -187,7 +188,7 @@ def _completed(record: ActivationRecord, facts: ActivationFacts) -> ActivationRe
         return record
     if datetime.fromisoformat(created) > datetime.fromisoformat(record.ready):
         return record  # a later replica
-    times = (_pod_times(pod) | {"node_requested": _node_requested(pod, facts)}).items()
+    times = (_pod_times(pod) | {"node_requested": facts.nodes_requested.get(key_of(pod).name)}).items()
     changes = {field: time for field, time in times if time is not None and getattr(record, field) is None}
     if not changes:
         return record
@@ -220,7 +221,7 @@ def _advanced(record: ActivationRecord, facts: ActivationFacts, now: datetime) -
         of_pod = _pod_times(pod) | {"images_pulled": facts.pulled.get(name)}
         changes |= {field: getattr(record, field) or time for field, time in of_pod.items()}
         # A Pod that replaces another waits for the same node.
-        changes["node_requested"] = record.node_requested or _node_requested(pod, facts)
+        changes["node_requested"] = record.node_requested or facts.nodes_requested.get(name)
         # Where no request waits, no gateway times the wait for the device; the operator's view stands in.
         if facts.waits_for_device and facts.ready == 0:
             changes |= {"device_requested": record.device_requested or changes["started"], "started": None}
@@ -242,10 +243,6 @@ def _advanced(record: ActivationRecord, facts: ActivationFacts, now: datetime) -
         }
     created = metadata_of(pod).get("creationTimestamp") if pod is not None else None
     return in_order(record.model_copy(update=changes), created=created)
-
-
-def _node_requested(pod: Object, facts: ActivationFacts) -> str | None:
-    return (facts.nodes_requested or {}).get(key_of(pod).name)
 
 
 def _earlier(one: str | None, other: str | None) -> str | None:

@@ -22,48 +22,30 @@ SILENCE: Final = 60.0
 
 
 def judge_autoscaling(facts: FrontendFacts, scaled_object: Object | None, *, held: bool) -> Verdict:
-    """Judge a service's autoscaling with this ScaledObject, which may be one that is about to be written."""
-    plan = facts.plan
-    awaits_gateway = facts.scaler_answers and not facts.may_attach(plan)
-    scaler = (plan.names.scaler if plan.aggregated and not awaits_gateway else plan.names.gateway).key.name
-    if plan.placement.gateway is not None and not plan.placement.step.own_scaler:
-        scaler = names.shared_scaler_name(plan.placement.gateway.name)
-    return classify_autoscaling(
-        scaled_object,
-        facts.hpa,
-        scaler=scaler,
-        held=held or plan.override.asleep,
-        silence=silence_of(scaled_object, facts.now),
-        trouble=image_trouble(facts) if scaled_object is None else "",
-        note=warm_limit(facts),
-    )
+    """Make the condition AutoscalingReady for this ScaledObject, which may be about to be written.
 
-
-def classify_autoscaling(
-    scaled_object: Object | None,
-    hpa: Object | None,
-    *,
-    scaler: str,
-    held: bool,
-    silence: float | None = None,
-    trouble: str = "",
-    note: str = "",
-) -> Verdict:
-    """The condition AutoscalingReady.
-
-    `scaler` names the Deployment that answers KEDA, and `trouble` says why its Pods can't start. `held` says
-    that the operator pauses the ScaledObject itself. For `silence` see `silence_of`. `note` is added
-    to the message if autoscaling works.
+    `held` says that the operator pauses the ScaledObject itself.
     """
     if scaled_object is None:
-        message = f"waiting for a ready Pod of Deployment {scaler} before creating the ScaledObject"
-        message += f": {trouble}" if trouble else ""
-        return Verdict(False, Reason.SCALER_NOT_READY, message)
-    held = held or names.ANNOTATION_TURN in annotations_of(scaled_object)
-    for reason, message in chain(_keda_faults(scaled_object, held=held, silence=silence), _hpa_faults(hpa)):
+        message = f"waiting for a ready Pod of Deployment {_scaler(facts)} before creating the ScaledObject"
+        trouble = image_trouble(facts)
+        return Verdict(False, Reason.SCALER_NOT_READY, f"{message}: {trouble}" if trouble else message)
+    held = held or facts.plan.override.asleep or names.ANNOTATION_TURN in annotations_of(scaled_object)
+    of_keda = _keda_faults(scaled_object, held=held, silence=silence_of(scaled_object, facts.now))
+    for reason, message in chain(of_keda, _hpa_faults(facts.hpa)):
         return Verdict(False, reason, message)
     message = f"ScaledObject {key_of(scaled_object).name} is applied"
+    note = warm_limit(facts)
     return Verdict(True, Reason.SCALED_OBJECT_APPLIED, f"{message}; {note}" if note else message)
+
+
+def _scaler(facts: FrontendFacts) -> str:
+    """Name the Deployment that has yet to answer KEDA."""
+    plan = facts.plan
+    if plan.placement.gateway is not None and not plan.placement.step.own_scaler:
+        return names.shared_scaler_name(plan.placement.gateway.name)
+    awaits_gateway = facts.scaler_answers and not facts.may_attach(plan)
+    return (plan.names.scaler if plan.aggregated and not awaits_gateway else plan.names.gateway).key.name
 
 
 def image_trouble(facts: FrontendFacts) -> str:

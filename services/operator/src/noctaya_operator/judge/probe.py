@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from enum import Enum, StrEnum, auto
+from enum import StrEnum
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
-from noctaya_api.messages.probe import Finding, Outcome
+from noctaya_api.messages.probe import Finding, Mode, Outcome
 from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
 from noctaya_core.update.failure import PROBE_FAILED, SILENT, describe_finding
 
@@ -32,19 +32,6 @@ _MAYBE_BY_PROBE: Final = frozenset(
     {PROBE_FAILED, ObservationReason.CRASH_LOOP_BACK_OFF, ObservationReason.OOM_KILLED}
 )
 """A crash that the probe has caused may show before the gateway reports it."""
-
-
-class Purpose(Enum):
-    """Why the gateways look at the replicas of a revision."""
-
-    PROVE = auto()
-    """The revision is new. Its replicas get no client's request unless the probe lets them pass."""
-    PROVE_OR_SERVE = auto()
-    """The same, but nothing else can answer, so clients get a replica even after its probe has failed."""
-    COMPARE = auto()
-    """An update has failed, and the last good revision may fail the same probe. It serves either way."""
-    WATCH = auto()
-    """No probe is sent, and no request waits. The gateways only report a client's answer."""
 
 
 class Proof(StrEnum):
@@ -80,7 +67,7 @@ class ProbeResult:
 class Probe:
     """The probe of the intended revision. The defaults describe a revision that needs none."""
 
-    purpose: Purpose | None = None
+    purpose: Mode | None = None
     question: str = ""
     """Names what is asked, so that no reply to another question is taken for it."""
     pods: Sequence[Object] = ()
@@ -90,18 +77,18 @@ class Probe:
     @property
     def deciding(self) -> ProbeResult:
         """The result if a new revision has to pass the probe; SKIPPED if none has to."""
-        must_pass = self.purpose in {Purpose.PROVE, Purpose.PROVE_OR_SERVE}
+        must_pass = self.purpose in {Mode.PROVE, Mode.PROVE_OR_SERVE}
         return self.result if must_pass else ProbeResult(Proof.SKIPPED)
 
     @property
     def withholds(self) -> bool:
         """Whether the revision's Pods get no client's request, even if they are ready."""
-        return self.purpose is Purpose.PROVE and self.result.proof in {Proof.PENDING, Proof.FAILED}
+        return self.purpose is Mode.PROVE and self.result.proof in {Proof.PENDING, Proof.FAILED}
 
     @property
     def requeue_after(self) -> float | None:
         """Seconds until the next look, since time alone can end or repeat a probe."""
-        return RECHECK if self.pods and self.purpose is not Purpose.WATCH else None
+        return RECHECK if self.pods and self.purpose is not Mode.WATCH else None
 
 
 def judge_probe(facts: Facts, stamp: str) -> Probe:
@@ -120,23 +107,23 @@ def judge_probe(facts: Facts, stamp: str) -> Probe:
     return Probe(purpose, question, pods, result)
 
 
-def _purpose(facts: Facts, update: Update, good: Record, stamp: str) -> Purpose | None:
+def _purpose(facts: Facts, update: Update, good: Record, stamp: str) -> Mode | None:
     status = update.status
     if stamp == good.stamp:
         is_suspect = status.reason in _MAYBE_BY_PROBE and status.retry_at is not None
         if is_suspect and good.compared != status.since:
-            return Purpose.COMPARE
-        return Purpose.WATCH if good.awaits_answer else None
+            return Mode.COMPARE  # the last good revision may fail the probe that the update has failed
+        return Mode.WATCH if good.awaits_answer else None
     if update.is_excused:
-        return Purpose.WATCH
+        return Mode.WATCH
     old = (pod for pod in facts.engines if active(pod) and stamp_of(pod) == good.stamp)
     has_alternative = update.good_plan is not None or any(map(is_ready, old))
-    return Purpose.PROVE if has_alternative else Purpose.PROVE_OR_SERVE
+    return Mode.PROVE if has_alternative else Mode.PROVE_OR_SERVE
 
 
-def _question(purpose: Purpose, stamp: str, status: UpdateStatus, now: datetime) -> str:
+def _question(purpose: Mode, stamp: str, status: UpdateStatus, now: datetime) -> str:
     # Losing the way back changes who may be served, and not what the probe has found.
-    asked = Purpose.PROVE if purpose is Purpose.PROVE_OR_SERVE else purpose
+    asked = Mode.PROVE if purpose is Mode.PROVE_OR_SERVE else purpose
     question = f"{asked.name.lower()}/{stamp}/{status.revision}/{status.attempt}"
     # Without a way back the failed Pod stays, so its further tries are further probes.
     repeats = (now - datetime.fromisoformat(status.since)) // REPEAT_AFTER

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
@@ -11,7 +10,7 @@ from noctaya_api.v1alpha1.llmservice_scaling import SecretKeyRef
 
 from noctaya_operator.cluster.conditions import Verdict, failure_of, find_condition
 from noctaya_operator.facts.facts import FrontendFacts
-from noctaya_operator.kube.objects import key_of, labels_of
+from noctaya_operator.kube.objects import key_of
 from noctaya_operator.kube.pods import finished, is_ready
 from noctaya_operator.plan.keys import ENGINE_KEY_VOLUME, LOCKED, ClientKeys, volume_reference
 from noctaya_operator.render.document import key_files
@@ -49,7 +48,7 @@ def unreadable_keys(facts: FrontendFacts) -> Verdict | None:
     if is_refused is None:  # a new operator writes nothing until the gateways have answered
         before = failure_of(facts.status)
         is_refused = before is not None and before.reason == reason
-    if not is_refused or not key_files(facts.plan):
+    if not is_refused or not key_files(facts.plan.endpoint):
         return None
     message = f"requests get 503, because the gateway finds no API key in {_entries(facts, 'or')}"
     return Verdict(True, reason, message)
@@ -67,8 +66,7 @@ def former_keys_grace_left(facts: FrontendFacts) -> float | None:
     condition = find_condition(facts.status.conditions, ConditionType.PROTECTED)
     if condition is None or condition.reason != ProtectionReason.KEYS_PENDING or rotation_begins(facts):
         return FORMER_KEYS_GRACE
-    waited = facts.now - datetime.fromisoformat(condition.last_transition_time)
-    return max(0.0, FORMER_KEYS_GRACE - waited.total_seconds())
+    return max(0.0, FORMER_KEYS_GRACE - facts.age(condition.last_transition_time))
 
 
 def rotation_begins(facts: FrontendFacts) -> bool:
@@ -90,7 +88,7 @@ def _engine_key_note(facts: FrontendFacts) -> str:
 
 
 def _entries(facts: FrontendFacts, conjunction: str) -> str:
-    paths = (path.partition("/") for path in sorted(set(key_files(facts.plan).values())))
+    paths = (path.partition("/") for path in sorted(set(key_files(facts.plan.endpoint).values())))
     return f" {conjunction} ".join(f"entry {key} of Secret {secret}" for secret, _, key in paths)
 
 
@@ -104,10 +102,10 @@ def _no_pod_started(facts: FrontendFacts) -> bool:
 
 def _outdated_pods(facts: FrontendFacts) -> dict[str, SecretKeyRef | None]:
     """The own gateway's Pods with other keys or none, by name. One that terminates still has connections."""
-    wanted, service = facts.plan.keys.authentication, facts.plan.names.service
+    wanted = facts.plan.keys.authentication
     if wanted is None:
         return {}
-    own = (pod for pod in facts.pods if labels_of(pod).get(names.LABEL_GATEWAY) == service)
+    own = facts.labelled_pods(names.LABEL_GATEWAY)
     mounted = {key_of(pod).name: volume_reference(pod["spec"]) for pod in own if not finished(pod)}
     return {pod: reference for pod, reference in mounted.items() if reference != wanted.secret_ref}
 

@@ -1,4 +1,4 @@
-"""Where the API server is and how to prove who we are: kubeconfig, service account, plain address.
+"""Where the API server is and how to prove who we are: a kubeconfig or a service account.
 
 Parsing, exec plugins and TLS settings are the official client's. Its refresh logic is not used: it keeps a
 token for as long as the wall clock says, reads token files once and hides the failure of an exec plugin. Here
@@ -50,22 +50,6 @@ class Access(Protocol):
 
     async def renew(self) -> bool:
         """Called after a 401: get a fresh credential. False when there is no fresher one."""
-
-
-class StaticAccess:
-    """A fixed address and an optional bearer token, for tests and tools on loopback."""
-
-    def __init__(self, server: str, *, token: str | None = None, ca_file: Path | None = None) -> None:
-        self._token = token
-        self.configuration = Configuration(host=server, ssl_ca_cert=str(ca_file) if ca_file else None)
-
-    def authorization(self) -> str | None:
-        """The token as a bearer credential."""
-        return f"Bearer {self._token}" if self._token else None
-
-    async def renew(self) -> bool:
-        """Never: the token is fixed."""
-        return False
 
 
 class InClusterAccess:

@@ -8,63 +8,58 @@ one under its name has another uid.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Hashable
-from typing import Final, Generic, TypeVar
+from collections.abc import Callable
+from typing import Final
 
-from noctaya_operator.kube.objects import Object, resource_version_of, uid_of
+from noctaya_operator.kube.objects import Key, Object, key_of, resource_version_of, uid_of
+from noctaya_operator.kube.reflector import Reflector
 
 MAX_AGE: Final = 60.0
 """Seconds an answer is believed that the watch never shows: the object came and went between two lists."""
 
-K = TypeVar("K", bound=Hashable)
 
+class Answers:
+    """The objects of one reflector, with the answers that it lacks. `clock` gives seconds that only grow."""
 
-class Answers(Generic[K]):
-    """The newest answers by key.
-
-    Args:
-        clock: seconds that only grow.
-    """
-
-    def __init__(self, *, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, reflector: Reflector, *, clock: Callable[[], float] = time.monotonic) -> None:
+        self._cache = reflector.cache
         self._clock = clock
-        self._answers: dict[K, tuple[Object, float]] = {}
+        self._answers: dict[Key, tuple[Object, float]] = {}
         self._gone: dict[str, float] = {}
+        reflector.subscribe(self._shown)
 
-    def get(self, key: K) -> Object | None:
-        """The answer that the watch has not caught up with, if there is one."""
-        kept = self._answers.get(key)
-        if kept is None:
-            return None
-        answer, since = kept
-        if self._clock() - since <= MAX_AGE:
-            return answer
-        del self._answers[key]
-        return None
+    def newest(self, key: Key) -> Object | None:
+        """The answer that the watch has not caught up with, or else the cached object."""
+        if key in self._answers:
+            answer, since = self._answers[key]
+            if self._clock() - since <= MAX_AGE:
+                return answer
+            self.forget(key)
+        return self._cache.get(key)
 
-    def keep(self, key: K, answer: Object, *, shown: Object | None) -> None:
-        """Keep an answer unless it is old news; `shown` is the object as the watch has it."""
+    def keep(self, answer: Object) -> None:
+        """Keep an answer unless it is old news."""
+        key = key_of(answer)
+        shown = self._cache.get(key)
         if uid_of(answer) in self._gone or (shown is not None and _as_new(shown, answer)):
-            self._answers.pop(key, None)
+            self.forget(key)
         else:
             self._answers[key] = (answer, self._clock())
 
-    def forget(self, key: K) -> None:
+    def forget(self, key: Key) -> None:
         """The object is known to be gone or to have changed."""
         self._answers.pop(key, None)
 
-    def caught_up(self, key: K, old: Object | None, new: Object | None) -> None:
+    def _shown(self, old: Object | None, new: Object | None) -> None:
         """The watch shows a change of an object, or with `new` None its end."""
-        if new is None and old is not None:
-            self._remember_end(uid_of(old))
-        kept = self._answers.get(key)
-        if kept is None:
-            return
-        answer, _ = kept
-        if (new is None and old is not None and uid_of(old) == uid_of(answer)) or (
-            new is not None and _as_new(new, answer)
-        ):
-            del self._answers[key]
+        shown = new or old or {}
+        if new is None:
+            self._remember_end(uid_of(shown))
+        if (key := key_of(shown)) in self._answers:
+            answer, _ = self._answers[key]
+            has_caught_up = _as_new(new, answer) if new else uid_of(shown) == uid_of(answer)
+            if has_caught_up:
+                self.forget(key)
 
     def _remember_end(self, uid: str) -> None:
         now = self._clock()

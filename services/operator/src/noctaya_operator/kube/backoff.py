@@ -1,10 +1,14 @@
-"""Waiting longer after every failure, never in step with others."""
+"""Waiting: for an event within a time, or longer after every failure and never in step with others."""
 
 from __future__ import annotations
 
+import asyncio
 import random
+from contextlib import suppress
+from dataclasses import dataclass
 
 
+@dataclass(kw_only=True)
 class Backoff:
     """Delays that double from `base` to `cap` seconds, each shortened by up to half at random.
 
@@ -12,23 +16,25 @@ class Backoff:
     server that came back all at once.
     """
 
-    def __init__(self, *, base: float, cap: float, rng: random.Random) -> None:
-        self._base = base
-        self._cap = cap
-        self._rng = rng
-        self._failures = 0
-
-    @property
-    def failures(self) -> int:
-        """Failures since the last reset."""
-        return self._failures
+    base: float
+    cap: float
+    rng: random.Random
+    failures: int = 0
+    """Since the last reset."""
 
     def after_failure(self, *, at_least: float | None = None) -> float:
         """Count one failure and say how many seconds to wait; `at_least` is what the server asked for."""
-        delay = min(self._cap, self._base * 2.0 ** min(self._failures, 60))
-        self._failures += 1
-        return max(delay * self._rng.uniform(0.5, 1.0), at_least or 0.0)
+        delay = min(self.cap, self.base * 2.0 ** min(self.failures, 60))
+        self.failures += 1
+        return max(delay * self.rng.uniform(0.5, 1.0), at_least or 0.0)
 
     def reset(self) -> None:
         """It worked."""
-        self._failures = 0
+        self.failures = 0
+
+
+async def wait_at_most(seconds: float | None, event: asyncio.Event) -> None:
+    """Wait until the event is set or the time is over. None waits for the event alone."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()

@@ -34,10 +34,6 @@ class Cache:
             return list(self._objects.values())
         return list(self._namespaces.get(namespace, {}).values())
 
-    def keys(self) -> Sequence[Key]:
-        """All keys."""
-        return list(self._objects)
-
     def by_index(self, name: str, value: str) -> Sequence[Object]:
         """Objects the index function `name` gave `value` for, in key order. KeyError for an unknown index."""
         keys = self._indexes[name].keys.get(value, ())

@@ -8,23 +8,17 @@ and errors say how long to wait.
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Any
+from functools import partial
 
-from noctaya_operator.kube.access import Access, find_access
+from noctaya_operator.kube.access import find_access
 from noctaya_operator.kube.codec import CutLine, decode, decode_items, whole_lines
 from noctaya_operator.kube.errors import Conflict, Gone, NotFound, ServerUnavailable, error_from_status
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.kube.resources import BUILT_IN, PODS, Resource, resource_of
-from noctaya_operator.kube.transport import (
-    REQUEST_TIMEOUT,
-    Call,
-    HttpTransport,
-    RequestDone,
-    Transport,
-)
+from noctaya_operator.kube.transport import REQUEST_TIMEOUT, Call, HttpTransport, RequestDone, Transport
 
 PAGE_SIZE = 500
 """Objects a list request; what kubectl and client-go use."""
@@ -48,37 +42,13 @@ class KubeClient:
     """Client of one API server; use inside one event loop and close it.
 
     Args:
-        transport: carries the requests, see `connect` and `over`.
+        transport: carries the requests, see `connect`.
         resources: kinds that objects given to `create`, `apply`, `replace` and `update_status` may be of.
     """
 
     def __init__(self, transport: Transport, *, resources: Iterable[Resource] = BUILT_IN) -> None:
         self._resources = tuple(resources)
         self._transport = transport
-
-    @classmethod
-    def over(
-        cls,
-        access: Access,
-        *,
-        resources: Iterable[Resource] = BUILT_IN,
-        user_agent: str = "kube-client",
-        observe: Callable[[RequestDone], None] | None = None,
-        request_timeout: float = REQUEST_TIMEOUT,
-    ) -> KubeClient:
-        """A client over HTTP.
-
-        Args:
-            access: address and credential, see `access`.
-            resources: as for the class.
-            user_agent: what the server's audit log shows.
-            observe: called once a request, for metrics.
-            request_timeout: seconds for a request that is not a watch.
-        """
-        transport = HttpTransport(
-            access, user_agent=user_agent, observe=observe, request_timeout=request_timeout
-        )
-        return cls(transport, resources=resources)
 
     @classmethod
     async def connect(
@@ -92,13 +62,13 @@ class KubeClient:
     ) -> KubeClient:
         """A client for the API server that `find_access` finds.
 
-        No request is made yet.
+        No request is made yet. `user_agent` and `observe` are as for `HttpTransport`.
 
         Raises:
             AccessError: no usable configuration.
         """
         access = await find_access(kubeconfig, context=context)
-        return cls.over(access, resources=resources, user_agent=user_agent, observe=observe)
+        return cls(HttpTransport(access, user_agent=user_agent, observe=observe), resources=resources)
 
     @property
     def server(self) -> str:
@@ -108,10 +78,6 @@ class KubeClient:
     async def close(self) -> None:
         """Close every connection."""
         await self._transport.close()
-
-    def resource_of(self, obj: Mapping[str, Any]) -> Resource:
-        """The resource of an object among those this client knows; `UnknownKind` otherwise."""
-        return resource_of(obj, self._resources)
 
     async def get(self, resource: Resource, namespace: str, name: str) -> Object:
         """One object; `namespace` is empty for cluster-scoped kinds. `NotFound`, `KindAbsent`."""
@@ -157,18 +123,14 @@ class KubeClient:
         With `keep`, what it returns stays of each object, nothing for None. The rest is given up before the
         next page comes: a large cluster in full takes a multiple of the memory of what is kept of it.
         """
+        read = partial(
+            self.list, resource, namespace, label_selector=label_selector, field_selector=field_selector
+        )
         items: list[Object] = []
         next_page = ""
         try:
             while True:
-                page = await self.list(
-                    resource,
-                    namespace,
-                    label_selector=label_selector,
-                    field_selector=field_selector,
-                    limit=page_size,
-                    continue_=next_page,
-                )
+                page = await read(limit=page_size, continue_=next_page)
                 items += _kept(page.items, keep)
                 version, next_page = page.resource_version, page.continue_
                 del page
@@ -178,9 +140,7 @@ class KubeClient:
             if not next_page:
                 raise
         items.clear()
-        page = await self.list(
-            resource, namespace, label_selector=label_selector, field_selector=field_selector
-        )
+        page = await read()
         return Page(_kept(page.items, keep), page.resource_version, "")
 
     async def scan(
@@ -260,7 +220,7 @@ class KubeClient:
 
     async def create(self, obj: Object, *, field_manager: str, dry_run: bool = False) -> Object:
         """POST; the namespace comes from the object. `AlreadyExists`, `Invalid`, `Forbidden`."""
-        resource = self.resource_of(obj)
+        resource = resource_of(obj, self._resources)
         namespace = (obj.get("metadata") or {}).get("namespace")
         path = resource.path(namespace)
         query = {"fieldManager": field_manager, "fieldValidation": "Strict"}
@@ -272,7 +232,7 @@ class KubeClient:
 
         A `resourceVersion` in the object makes it conditional; `managedFields` must not be in it.
         """
-        resource, key = self.resource_of(obj), key_of(obj)
+        resource, key = resource_of(obj, self._resources), key_of(obj)
         query = {"fieldManager": field_manager, "force": str(force).lower(), "fieldValidation": "Strict"}
         path = resource.path(key.namespace, key.name)
         return await self._object(resource, Call("patch", "PATCH", resource, path, query, obj, APPLY))
@@ -289,24 +249,17 @@ class KubeClient:
         except (Conflict, NotFound):
             key = key_of(obj)
             try:
-                await self.get(self.resource_of(obj), key.namespace, key.name)
+                await self.get(resource_of(obj, self._resources), key.namespace, key.name)
             except NotFound:
                 return await self.apply(obj, field_manager=field_manager)
             raise
 
     async def patch_merge(
-        self,
-        resource: Resource,
-        namespace: str,
-        name: str,
-        body: Object,
-        *,
-        subresource: str | None = None,
-        field_manager: str | None = None,
+        self, resource: Resource, namespace: str, name: str, body: Object, *, field_manager: str | None = None
     ) -> Object:
         """JSON merge patch (RFC 7386): null removes a field, lists are replaced whole."""
         query = {"fieldManager": field_manager} if field_manager else {}
-        path = resource.path(namespace, name, subresource)
+        path = resource.path(namespace, name)
         return await self._object(resource, Call("patch", "PATCH", resource, path, query, body, MERGE))
 
     async def replace(self, obj: Object, *, field_manager: str | None = None) -> Object:
@@ -338,7 +291,7 @@ class KubeClient:
         )
 
     async def _put(self, obj: Object, subresource: str | None, field_manager: str | None) -> Object:
-        resource, key = self.resource_of(obj), key_of(obj)
+        resource, key = resource_of(obj, self._resources), key_of(obj)
         query = {"fieldManager": field_manager} if field_manager else {}
         path = resource.path(key.namespace, key.name, subresource)
         return await self._object(resource, Call("update", "PUT", resource, path, query, obj))

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Hashable
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from typing import Generic, TypeVar
 
 from noctaya_operator.kube.errors import ApiError, Conflict
@@ -42,6 +42,7 @@ class Result:
 DONE = Result()
 
 
+@dataclass
 class Controller(Generic[K]):
     """Runs `reconcile` for the keys of a queue.
 
@@ -55,70 +56,60 @@ class Controller(Generic[K]):
         observer: receives its events.
     """
 
-    def __init__(
-        self,
-        name: str,
-        reconcile: Callable[[K], Awaitable[Result]],
-        *,
-        queue: WorkQueue[K],
-        workers: int = 1,
-        timeout: float = RECONCILE_TIMEOUT,
-        stop_grace: float = STOP_GRACE,
-        observer: ControllerMetrics | None = None,
-    ) -> None:
-        self._name = name
-        self._reconcile = reconcile
-        self._queue = queue
-        self._workers = workers
-        self._timeout = timeout
-        self._stop_grace = stop_grace
-        self._observer = observer
+    name: str
+    reconcile: Callable[[K], Awaitable[Result]]
+    _: KW_ONLY
+    queue: WorkQueue[K]
+    workers: int = 1
+    timeout: float = RECONCILE_TIMEOUT
+    stop_grace: float = STOP_GRACE
+    observer: ControllerMetrics | None = None
 
     async def run(self) -> None:
         """Work until cancelled or the queue is shut down; returns only after every worker has stopped."""
-        if self._observer:
-            self._observer.started(self._workers)
+        if self.observer:
+            self.observer.started(self.workers)
         workers = [
-            asyncio.create_task(self._work(), name=f"{self._name} worker {number}")
-            for number in range(self._workers)
+            asyncio.create_task(self._work(), name=f"{self.name} worker {number}")
+            for number in range(self.workers)
         ]
         try:
             ended, _ = await asyncio.wait(workers, return_when=asyncio.FIRST_EXCEPTION)
             for worker in ended:
                 worker.result()
         finally:
-            self._queue.shut_down()
-            await _stop(workers, self._stop_grace)
+            self.queue.shut_down()
+            await _stop(workers, self.stop_grace)
 
     async def _work(self) -> None:
         while True:
             try:
-                key = await self._queue.get()
+                key = await self.queue.get()
             except QueueShutDown:
                 return
             try:
                 await self._process(key)
             finally:
-                self._queue.done(key)
+                self.queue.done(key)
 
     async def _process(self, key: K) -> None:
         clock = asyncio.get_running_loop().time
         began = clock()
-        if self._observer:
-            self._observer.began()
+        if self.observer:
+            self.observer.began()
         outcome = "error"
         try:
             outcome = await self._attempt(key)
         finally:
-            if self._observer:
-                self._observer.ended(outcome, clock() - began)
+            if self.observer:
+                self.observer.ended(outcome, clock() - began)
 
     async def _attempt(self, key: K) -> str:
         try:
-            async with asyncio.timeout(self._timeout) as limit:
-                again_after = (await self._reconcile(key)).requeue_after
+            async with asyncio.timeout(self.timeout) as limit:
+                again_after = (await self.reconcile(key)).requeue_after
             if again_after is not None:
-                self._queue.add_after(key, again_after, lane=LATER)
+                self.queue.add_after(key, again_after, lane=LATER)
         except asyncio.CancelledError:
             task = asyncio.current_task()
             if task is not None and task.cancelling():
@@ -127,21 +118,21 @@ class Controller(Generic[K]):
             return self._failed(key, RuntimeError("cancelled from within"), timed_out=False)
         except Exception as error:  # noqa: BLE001 - `_failed` logs it
             return self._failed(key, error, timed_out=limit.expired())
-        self._queue.forget(key)
+        self.queue.forget(key)
         return "success" if again_after is None else "requeue_after"
 
     def _failed(self, key: K, error: Exception, *, timed_out: bool) -> str:
         """Log it, bring the key back later, and name the outcome."""
         asked = error.retry_after if isinstance(error, ApiError) else None
-        wait = self._queue.add_rate_limited(key, lane=LATER, at_least=min(asked or 0.0, LONGEST_WAIT))
+        wait = self.queue.add_rate_limited(key, lane=LATER, at_least=min(asked or 0.0, LONGEST_WAIT))
         if isinstance(error, ApiError):
             level = logging.DEBUG if isinstance(error, Conflict) else logging.WARNING
-            log.log(level, "%s: %s: %s; again in %.3f s", self._name, key, error, wait)
+            log.log(level, "%s: %s: %s; again in %.3f s", self.name, key, error, wait)
             return "error"
         if timed_out and isinstance(error, TimeoutError):
-            log.error("%s: %s: not done in %.0f s", self._name, key, self._timeout)
+            log.error("%s: %s: not done in %.0f s", self.name, key, self.timeout)
             return "timeout"
-        log.error("%s: %s: unexpected", self._name, key, exc_info=error)
+        log.error("%s: %s: unexpected", self.name, key, exc_info=error)
         return "panic"
 
 

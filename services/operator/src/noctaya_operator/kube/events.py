@@ -12,14 +12,14 @@ import logging
 import random
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
-from noctaya_operator.kube.backoff import Backoff
+from noctaya_operator.kube.backoff import Backoff, wait_at_most
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError, NotFound
-from noctaya_operator.kube.objects import Object, key_of, resource_version_of, uid_of
+from noctaya_operator.kube.objects import Key, Object, key_of, resource_version_of, uid_of
 from noctaya_operator.kube.resources import EVENTS
 
 log = logging.getLogger(__name__)
@@ -41,8 +41,7 @@ class _Same(NamedTuple):
 
     uid: str
     kind: str
-    namespace: str
-    name: str
+    key: Key
     type: str
     reason: str
     action: str
@@ -60,6 +59,7 @@ class _Series:
     last_time: str = ""
 
 
+@dataclass
 class EventRecorder:
     """Writes Events while `run` runs.
 
@@ -73,24 +73,15 @@ class EventRecorder:
         on_result: called with `written`, `failed` or `dropped` for each, for metrics.
     """
 
-    def __init__(
-        self,
-        client: KubeClient,
-        *,
-        controller: str,
-        instance: str,
-        now: Callable[[], datetime] | None = None,
-        rng: random.Random | None = None,
-        queue_size: int = 1000,
-        on_result: Callable[[str], None] | None = None,
-    ) -> None:
-        self._client = client
-        self._controller = controller
-        self._instance = instance[:128]
-        self._now = now or (lambda: datetime.now(UTC))
-        self._rng = rng or random.Random()  # noqa: S311 - jitter, not a secret
-        self._queue_size = queue_size
-        self._on_result = on_result or (lambda result: None)
+    client: KubeClient
+    controller: str
+    instance: str
+    now: Callable[[], datetime] = lambda: datetime.now(UTC)
+    rng: random.Random = field(default_factory=random.Random)
+    queue_size: int = 1000
+    on_result: Callable[[str], None] = lambda result: None
+
+    def __post_init__(self) -> None:
         self._series: OrderedDict[_Same, _Series] = OrderedDict()
         self._new: OrderedDict[_Same, Object] = OrderedDict()
         self._raised: set[_Same] = set()
@@ -111,20 +102,15 @@ class EventRecorder:
             self._take(regarding, type, reason[:128], action[:128], _cut(note))
         except Exception:  # an Event is never worth a failed reconcile
             log.exception("an event could not be taken")
-            self._on_result("dropped")
+            self.on_result("dropped")
 
     async def run(self) -> None:
         """Write until cancelled; what waits then is written by `flush`, if anybody calls it."""
+        wait = None
         while True:
-            await self._something.wait()
+            await wait_at_most(wait, self._something)
             self._something.clear()
             wait = await self._write_due()
-            if wait is not None:
-                try:
-                    async with asyncio.timeout(wait):
-                        await self._something.wait()
-                except TimeoutError:
-                    self._something.set()
 
     async def flush(self) -> None:
         """Write what waits now, series included, one attempt each."""
@@ -140,16 +126,9 @@ class EventRecorder:
         clock = asyncio.get_running_loop().time()
         key = key_of(regarding)
         same = _Same(
-            uid_of(regarding),
-            str(regarding.get("kind") or ""),
-            key.namespace,
-            key.name,
-            event_type,
-            reason,
-            action,
-            note,
+            uid_of(regarding), str(regarding.get("kind") or ""), key, event_type, reason, action, note
         )
-        time = self._now().astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        time = self.now().astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         known = self._series.get(same)
         if known is not None and clock - known.last < SERIES_WINDOW:
             known.last, known.last_time = clock, time
@@ -159,8 +138,8 @@ class EventRecorder:
                 self._raised.add(same)
             self._something.set()
             return
-        if len(self._new) >= self._queue_size:
-            self._on_result("dropped")
+        if len(self._new) >= self.queue_size:
+            self.on_result("dropped")
             return
         series = _Series(self._name(key.name), key.namespace or "default", clock, last_time=time)
         self._series[same] = series
@@ -173,8 +152,8 @@ class EventRecorder:
             "kind": EVENTS.kind,
             "metadata": {"namespace": series.namespace, "name": series.name},
             "eventTime": time,
-            "reportingController": self._controller,
-            "reportingInstance": self._instance,
+            "reportingController": self.controller,
+            "reportingInstance": self.instance[:128],
             "type": event_type,
             "reason": reason,
             "action": action,
@@ -212,22 +191,22 @@ class EventRecorder:
 
     async def _create(self, same: _Same, event: Object, *, attempts: int) -> None:
         series = self._series.get(same)
-        backoff = Backoff(base=0.5, cap=10.0, rng=self._rng)
+        backoff = Backoff(base=0.5, cap=10.0, rng=self.rng)
         while True:
             try:
-                await self._client.create(event, field_manager=self._controller)
+                await self.client.create(event, field_manager=self.controller)
                 break
             except ApiError as error:
                 wait = backoff.after_failure(at_least=error.retry_after)
                 if not error.transient or backoff.failures >= attempts:
-                    log.info("event %s about %s is lost: %s", event["reason"], same.name, error)
-                    self._on_result("failed")
+                    log.info("event %s about %s is lost: %s", event["reason"], same.key.name, error)
+                    self.on_result("failed")
                     # Said again it is tried again as a new one.
                     self._series.pop(same, None)
                     self._raised.discard(same)
                     return
                 await asyncio.sleep(min(wait, 60.0))
-        self._on_result("written")
+        self.on_result("written")
         if series is not None:
             series.written, series.written_at = 1, asyncio.get_running_loop().time()
             if series.count > 1:
@@ -242,24 +221,24 @@ class EventRecorder:
         body = {"series": {"count": count, "lastObservedTime": series.last_time}}
         series.written_at = asyncio.get_running_loop().time()
         try:
-            await self._client.patch_merge(
-                EVENTS, series.namespace, series.name, body, field_manager=self._controller
+            await self.client.patch_merge(
+                EVENTS, series.namespace, series.name, body, field_manager=self.controller
             )
         except NotFound:
             # Events live an hour; the next time it is a new one.
             self._series.pop(same, None)
             return
         except ApiError as error:
-            log.info("the count of event %s about %s is not raised: %s", same.reason, same.name, error)
-            self._on_result("failed")
+            log.info("the count of event %s about %s is not raised: %s", same.reason, same.key.name, error)
+            self.on_result("failed")
             if error.transient:
                 self._raised.add(same)
             return
         series.written = count
-        self._on_result("written")
+        self.on_result("written")
 
     def _name(self, about: str) -> str:
-        self._last_name = max(self._last_name + 1, int(self._now().timestamp() * 1_000_000_000))
+        self._last_name = max(self._last_name + 1, int(self.now().timestamp() * 1_000_000_000))
         return f"{about[:230].rstrip('.-')}.{self._last_name:x}"
 
 

@@ -14,6 +14,7 @@ import logging
 import random
 from collections.abc import Callable, Coroutine
 from contextlib import aclosing
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -25,6 +26,7 @@ from noctaya_operator.kube.resources import LEASES
 log = logging.getLogger(__name__)
 
 
+FIELD_MANAGER = "leader-election"
 MOMENT = 0.001
 """Seconds; a timer may fire a clock tick early, so what is waited for is a little later."""
 
@@ -44,50 +46,33 @@ class LeaseTiming(NamedTuple):
     """Between renewals, and between attempts to get the lease."""
 
 
+@dataclass
 class LeaderElector:
     """Takes part in the election of one Lease.
 
     Args:
         client: the API server.
-        lease: where the Lease is; it is created when missing.
+        key: where the Lease is; it is created when missing.
         identity: who we are, unique for each process.
         timing: see `LeaseTiming`.
         now: wall clock, for the times written into the Lease.
         rng: randomness for jitter.
-        field_manager: name the writes are recorded under.
         on_change: called with True when leadership begins and False when it ends.
     """
 
-    def __init__(
-        self,
-        client: KubeClient,
-        lease: Key,
-        identity: str,
-        *,
-        timing: LeaseTiming | None = None,
-        now: Callable[[], datetime] | None = None,
-        rng: random.Random | None = None,
-        field_manager: str = "leader-election",
-        on_change: Callable[[bool], None] | None = None,
-    ) -> None:
-        self._client = client
-        self._key = lease
-        self._identity = identity
-        self._timing = timing or LeaseTiming()
-        self._now = now or (lambda: datetime.now(UTC))
-        self._rng = rng or random.Random()  # noqa: S311 - jitter, not a secret
-        self._field_manager = field_manager
-        self._on_change = on_change or (lambda leading: None)
+    client: KubeClient
+    key: Key
+    identity: str
+    timing: LeaseTiming = field(default_factory=LeaseTiming)
+    now: Callable[[], datetime] = lambda: datetime.now(UTC)
+    rng: random.Random = field(default_factory=random.Random)
+    on_change: Callable[[bool], None] = lambda leading: None
+
+    def __post_init__(self) -> None:
         self._lease: Object = {}
         self._changed_at = float("-inf")
-        self._leading = False
         self.former_expiry: datetime | None = None
         """When the lease that we took was to end, by its holder's clock; None if there was none."""
-
-    @property
-    def leading(self) -> bool:
-        """Whether we hold the lease now."""
-        return self._leading
 
     @property
     def holder(self) -> str:
@@ -104,8 +89,8 @@ class LeaderElector:
             LeadershipLost: the process must not go on as leader; run again or exit.
         """
         renewed_at = await self._acquire()
-        self._set_leading(True)
-        log.info("leading as %s", self._identity)
+        self.on_change(True)
+        log.info("leading as %s", self.identity)
         lost = False
         work = asyncio.create_task(lead(), name="leader")
         try:
@@ -115,14 +100,10 @@ class LeaderElector:
             raise
         finally:
             await _end(work)
-            self._set_leading(False)
+            self.on_change(False)
             if not lost:
                 await self._release()
         await work
-
-    def _set_leading(self, leading: bool) -> None:
-        self._leading = leading
-        self._on_change(leading)
 
     # Getting it
 
@@ -132,7 +113,7 @@ class LeaderElector:
         while True:
             began = clock()
             try:
-                async with asyncio.timeout(self._timing.renew_deadline):
+                async with asyncio.timeout(self.timing.renew_deadline):
                     taken = await self._try_to_take()
                 if taken:
                     return began
@@ -141,32 +122,36 @@ class LeaderElector:
                 log.debug("another candidate was faster")
                 await asyncio.sleep(self._jittered() / 20)
             except (ApiError, TimeoutError) as error:
-                log.warning("lease %s: %s", self._key, error or "no answer in time")
+                log.warning("lease %s: %s", self.key, error or "no answer in time")
                 await asyncio.sleep(self._jittered())
 
     async def _try_to_take(self) -> bool:
         clock = asyncio.get_running_loop().time
         try:
-            self._observe(await self._client.get(LEASES, self._key.namespace, self._key.name))
+            self._observe(await self.client.get(LEASES, self.key.namespace, self.key.name))
         except NotFound:
             self._observe(await self._create())
             return True
-        if self.holder not in {"", self._identity} and clock() < self._expires_at():
+        if self.holder not in {"", self.identity} and clock() < self._expires_at():
             return False
-        if self.holder != self._identity:
+        spec = self._renewed()
+        if self.holder != self.identity:
             self.former_expiry = _expiry(_spec(self._lease))
-        await self._write(taking=True)
+            transitions = _spec(self._lease).get("leaseTransitions")
+            spec["leaseTransitions"] = (transitions if isinstance(transitions, int) else 0) + 1
+            spec["acquireTime"] = spec["renewTime"]
+        await self._put(spec)
         return True
 
     async def _wait_for_change(self) -> None:
         """Until the Lease is released, deleted or expired, or the watch ended; else `ApiError`."""
         clock = asyncio.get_running_loop().time
         began = clock()
-        events = self._client.watch(
+        events = self.client.watch(
             LEASES,
-            self._key.namespace,
+            self.key.namespace,
             resource_version=resource_version_of(self._lease),
-            field_selector=f"metadata.name={self._key.name}",
+            field_selector=f"metadata.name={self.key.name}",
         )
         try:
             async with asyncio.timeout_at(self._expires_at() + MOMENT) as limit, aclosing(events):
@@ -181,7 +166,7 @@ class LeaderElector:
                     if limit.expired():
                         return
                     limit.reschedule(self._expires_at() + MOMENT)
-                if clock() - began < self._timing.retry:
+                if clock() - began < self.timing.retry:
                     await asyncio.sleep(self._jittered())
         except TimeoutError:
             return
@@ -190,91 +175,74 @@ class LeaderElector:
 
     async def _renew_while(self, work: asyncio.Task[None], renewed_at: float) -> None:
         clock = asyncio.get_running_loop().time
-        wait = self._timing.retry
+        wait = self.timing.retry
         while True:
-            deadline = renewed_at + self._timing.renew_deadline
+            deadline = renewed_at + self.timing.renew_deadline
             await asyncio.wait({work}, timeout=min(wait, max(0.0, deadline - clock())))
             if work.done():
                 return
             if clock() >= deadline - MOMENT:
-                raise LeadershipLost(f"not renewed for {self._timing.renew_deadline:.0f} s")
+                raise LeadershipLost(f"not renewed for {self.timing.renew_deadline:.0f} s")
             began = clock()
             try:
                 async with asyncio.timeout_at(deadline):
                     await self._renew()
-                renewed_at, wait = began, self._timing.retry
+                renewed_at, wait = began, self.timing.retry
             except TimeoutError:
                 continue
             except ApiError as error:
-                log.warning("lease %s can't be renewed: %s", self._key, error)
-                wait = min(self._jittered(), self._timing.retry)
+                log.warning("lease %s can't be renewed: %s", self.key, error)
+                wait = min(self._jittered(), self.timing.retry)
 
     async def _renew(self) -> None:
         try:
-            await self._write(taking=False)
+            await self._put(self._renewed())
         except NotFound:
             self._observe(await self._create())
         except Conflict:
             # Somebody touched it, or our last write went through without our hearing of it.
             if not await self._still_ours():
                 raise LeadershipLost(f"the lease is held by {self.holder or 'nobody'}") from None
-            await self._write(taking=False)
+            await self._put(self._renewed())
 
     async def _still_ours(self) -> bool:
-        self._observe(await self._client.get(LEASES, self._key.namespace, self._key.name))
-        return self.holder == self._identity
+        self._observe(await self.client.get(LEASES, self.key.namespace, self.key.name))
+        return self.holder == self.identity
 
     async def _release(self) -> None:
         # A second is the shortest the API allows; nobody holds it anyway.
         spec = {"holderIdentity": "", "leaseDurationSeconds": 1, "renewTime": self._time()}
         try:
-            async with asyncio.timeout(self._timing.retry):
+            async with asyncio.timeout(self.timing.retry):
                 try:
                     await self._put(spec)
                 except Conflict:
                     if not await self._still_ours():
                         return
                     await self._put(spec)
-            log.info("lease %s released", self._key)
+            log.info("lease %s released", self.key)
         except (ApiError, TimeoutError) as error:
-            log.warning("lease %s can't be released, it expires by itself: %s", self._key, error)
+            log.warning("lease %s can't be released, it expires by itself: %s", self.key, error)
 
     # The Lease
 
     async def _create(self) -> Object:
-        now = self._time()
-        return await self._client.create(
-            {
-                "apiVersion": LEASES.api_version,
-                "kind": LEASES.kind,
-                "metadata": {"namespace": self._key.namespace, "name": self._key.name},
-                "spec": {
-                    "holderIdentity": self._identity,
-                    "leaseDurationSeconds": round(self._timing.duration),
-                    "acquireTime": now,
-                    "renewTime": now,
-                    "leaseTransitions": 0,
-                },
-            },
-            field_manager=self._field_manager,
-        )
-
-    async def _write(self, *, taking: bool) -> None:
-        now = self._time()
-        spec: Object = {
-            "holderIdentity": self._identity,
-            "leaseDurationSeconds": round(self._timing.duration),
-            "renewTime": now,
+        spec = self._renewed()
+        lease = {
+            "apiVersion": LEASES.api_version,
+            "kind": LEASES.kind,
+            "metadata": {"namespace": self.key.namespace, "name": self.key.name},
+            "spec": spec | {"acquireTime": spec["renewTime"], "leaseTransitions": 0},
         }
-        if taking and self.holder != self._identity:
-            transitions = _spec(self._lease).get("leaseTransitions")
-            spec["leaseTransitions"] = (transitions if isinstance(transitions, int) else 0) + 1
-            spec["acquireTime"] = now
-        await self._put(spec)
+        return await self.client.create(lease, field_manager=FIELD_MANAGER)
+
+    def _renewed(self) -> Object:
+        seconds = round(self.timing.duration)
+        return {"holderIdentity": self.identity, "leaseDurationSeconds": seconds, "renewTime": self._time()}
 
     async def _put(self, spec: Object) -> None:
         changed = {**self._lease, "spec": {**_spec(self._lease), **spec}}
-        self._observe(await self._client.replace(changed, field_manager=self._field_manager))
+        self._observe(await self.client.replace(changed, field_manager=FIELD_MANAGER))
 
     def _observe(self, lease: Object) -> None:
         if resource_version_of(lease) != resource_version_of(self._lease):
@@ -283,14 +251,14 @@ class LeaderElector:
 
     def _expires_at(self) -> float:
         seconds = _spec(self._lease).get("leaseDurationSeconds")
-        theirs = float(seconds) if isinstance(seconds, int) and seconds > 0 else self._timing.duration
+        theirs = float(seconds) if isinstance(seconds, int) and seconds > 0 else self.timing.duration
         return self._changed_at + theirs
 
     def _jittered(self) -> float:
-        return self._timing.retry * self._rng.uniform(0.5, 1.2)
+        return self.timing.retry * self.rng.uniform(0.5, 1.2)
 
     def _time(self) -> str:
-        return self._now().astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        return self.now().astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def _spec(lease: Object) -> Object:

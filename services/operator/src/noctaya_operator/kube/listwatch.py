@@ -15,6 +15,7 @@ import logging
 import random
 from collections.abc import Callable
 from contextlib import aclosing
+from dataclasses import KW_ONLY, dataclass
 from typing import NamedTuple, Protocol
 
 from noctaya_operator.kube.backoff import Backoff
@@ -67,6 +68,7 @@ class Sink(Protocol):
         """The server refused or was not reached; it is asked again."""
 
 
+@dataclass
 class ListWatch:
     """One stream of one kind, in one namespace or all.
 
@@ -81,46 +83,37 @@ class ListWatch:
         field_selector: likewise.
     """
 
-    def __init__(
-        self,
-        client: KubeClient,
-        resource: Resource,
-        *,
-        namespace: str | None,
-        sink: Sink,
-        rng: random.Random,
-        timing: Timing,
-        label_selector: str | None = None,
-        field_selector: str | None = None,
-    ) -> None:
-        self._client = client
-        self._resource = resource
-        self._namespace = namespace
-        self._sink = sink
-        self._rng = rng
-        self._timing = timing
-        self._label_selector = label_selector
-        self._field_selector = field_selector
-        first, longest = timing.backoff
-        self._backoff = Backoff(base=first, cap=longest, rng=rng)
+    client: KubeClient
+    resource: Resource
+    _: KW_ONLY
+    namespace: str | None
+    sink: Sink
+    rng: random.Random
+    timing: Timing
+    label_selector: str | None = None
+    field_selector: str | None = None
+
+    def __post_init__(self) -> None:
+        first, longest = self.timing.backoff
+        self._backoff = Backoff(base=first, cap=longest, rng=self.rng)
 
     async def run(self) -> None:
         """Follow the server until cancelled."""
         while True:
             try:
-                page = await self._client.list_all(
-                    self._resource,
-                    self._namespace,
-                    label_selector=self._label_selector,
-                    field_selector=self._field_selector,
-                    keep=self._sink.kept,
+                page = await self.client.list_all(
+                    self.resource,
+                    self.namespace,
+                    label_selector=self.label_selector,
+                    field_selector=self.field_selector,
+                    keep=self.sink.kept,
                 )
-                self._sink.listed(page.items)
+                self.sink.listed(page.items)
                 await self._follow(page.resource_version)
             except KindAbsent:
-                self._sink.vanished()
+                self.sink.vanished()
                 self._backoff.reset()
-                await asyncio.sleep(self._rng.uniform(*self._timing.absent))
+                await asyncio.sleep(self.rng.uniform(*self.timing.absent))
             except ApiError as error:
                 await self._pause(error)
 
@@ -131,60 +124,60 @@ class ListWatch:
         while True:
             began, start, error = clock(), version, None
             try:
-                events = self._client.watch(
-                    self._resource,
-                    self._namespace,
+                events = self.client.watch(
+                    self.resource,
+                    self.namespace,
                     resource_version=version,
-                    label_selector=self._label_selector,
-                    field_selector=self._field_selector,
-                    seconds=self._rng.uniform(*self._timing.watch),
-                    idle_timeout=self._timing.idle,
+                    label_selector=self.label_selector,
+                    field_selector=self.field_selector,
+                    seconds=self.rng.uniform(*self.timing.watch),
+                    idle_timeout=self.timing.idle,
                 )
                 async with aclosing(events):
                     async for event in events:
                         if event.get("type") in {"ADDED", "MODIFIED", "DELETED"}:
-                            self._sink.changed(event["type"], event["object"])
+                            self.sink.changed(event["type"], event["object"])
                         version = resource_version_of(event["object"]) or version
             except KindAbsent:
                 raise
             except ApiError as failure:
                 error = failure
             lasted = clock() - began
-            if version != start or lasted >= self._timing.steady:
+            if version != start or lasted >= self.timing.steady:
                 self._backoff.reset()
                 attempts = 0
                 if error is None:
                     continue
             attempts += 1
             # Some servers send no bookmarks for a kind that doesn't change. A dead one fails the list below.
-            silent = error is not None and error.reason == "Timeout" and lasted > self._timing.idle / 2
+            silent = error is not None and error.reason == "Timeout" and lasted > self.timing.idle / 2
             await self._pause(None if silent else error)
-            if isinstance(error, Gone) or attempts >= self._timing.watch_attempts:
+            if isinstance(error, Gone) or attempts >= self.timing.watch_attempts:
                 return
             if error is not None and await self._server_is_behind(version):
-                log.warning("%s: the server's history is behind ours, listing again", self._resource)
+                log.warning("%s: the server's history is behind ours, listing again", self.resource)
                 return
 
     async def _pause(self, error: ApiError | None) -> None:
         if error is not None:
-            self._sink.failed(error)
+            self.sink.failed(error)
             level = logging.WARNING if self._backoff.failures == 0 else logging.DEBUG
-            log.log(level, "%s in %s: %s", self._resource, self._namespace or "all namespaces", error)
+            log.log(level, "%s in %s: %s", self.resource, self.namespace or "all namespaces", error)
         asked = min(error.retry_after, LONGEST_WAIT) if error is not None and error.retry_after else None
         wait = self._backoff.after_failure(at_least=asked)
         if isinstance(error, ServerUnavailable) and error.status == 0:
-            wait = min(wait, self._timing.unreachable * self._rng.uniform(0.5, 1.0))
+            wait = min(wait, self.timing.unreachable * self.rng.uniform(0.5, 1.0))
         await asyncio.sleep(wait)
 
     async def _server_is_behind(self, version: str) -> bool:
         try:
-            page = await self._client.list(
-                self._resource, self._namespace, label_selector=self._label_selector, limit=1
+            page = await self.client.list(
+                self.resource, self.namespace, label_selector=self.label_selector, limit=1
             )
         except KindAbsent:
             raise
         except ApiError as error:
-            self._sink.failed(error)
+            self.sink.failed(error)
             return False
         theirs = page.resource_version
         return theirs.isdigit() and version.isdigit() and int(theirs) < int(version)

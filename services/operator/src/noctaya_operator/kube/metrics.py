@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
 from noctaya_operator.kube.errors import ApiError
 from noctaya_operator.kube.resources import Resource
 from noctaya_operator.kube.transport import RequestDone
-from noctaya_operator.kube.workqueue import WorkQueue
 
 QUEUE_BUCKETS = (1e-8, 1e-7, 1e-6, 1e-5, 1e-4, 1e-3, 1e-2, 0.1, 1.0, 10.0, 100.0, 1000.0)
 RECONCILE_BUCKETS = (
@@ -111,48 +109,18 @@ class KubeMetrics:
         """Say whether this process leads."""
         self.master.labels(name).set(int(leading))
 
-    def queue(self, name: str) -> QueueMetrics:
-        """The observer of one queue; call its `attach` with the queue."""
-        return QueueMetrics(self, name)
-
-    def controller(self, name: str) -> ControllerMetrics:
-        """The observer of one controller."""
-        return ControllerMetrics(self, name)
-
 
 class QueueMetrics:
-    """Observer of one work queue."""
+    """The series of one work queue."""
 
     def __init__(self, metrics: KubeMetrics, name: str) -> None:
-        self._adds = metrics.adds.labels(name, name)
-        self._retries = metrics.retries.labels(name, name)
-        self._waited = metrics.queue_duration.labels(name, name)
-        self._worked = metrics.work_duration.labels(name, name)
-        self._depth = metrics.depth.labels(name, name)
-        self._unfinished = metrics.unfinished.labels(name, name)
-        self._longest = metrics.longest.labels(name, name)
-
-    def attach(self, queue: WorkQueue[Any]) -> None:
-        """Read depth and work in progress from the queue at every scrape."""
-        self._depth.set_function(lambda: float(len(queue)))
-        self._unfinished.set_function(lambda: sum(queue.in_work()))
-        self._longest.set_function(lambda: max(queue.in_work(), default=0.0))
-
-    def added(self) -> None:
-        """A key was queued."""
-        self._adds.inc()
-
-    def retried(self) -> None:
-        """A key was delayed because of a failure."""
-        self._retries.inc()
-
-    def taken(self, waited: float) -> None:
-        """A key was taken into work."""
-        self._waited.observe(waited)
-
-    def finished(self, worked: float) -> None:
-        """Work on a key ended."""
-        self._worked.observe(worked)
+        self.adds = metrics.adds.labels(name, name)
+        self.retries = metrics.retries.labels(name, name)
+        self.waited = metrics.queue_duration.labels(name, name)
+        self.worked = metrics.work_duration.labels(name, name)
+        self.depth = metrics.depth.labels(name, name)
+        self.unfinished = metrics.unfinished.labels(name, name)
+        self.longest = metrics.longest.labels(name, name)
 
 
 class ControllerMetrics:

@@ -135,6 +135,11 @@ def created_at(obj: Object, now: datetime) -> datetime:
     return time_of(metadata_of(obj).get("creationTimestamp")) or now
 
 
+def deleted_at(obj: Object) -> datetime | None:
+    """Read when a terminating object's grace period ends; None for any other object."""
+    return time_of(metadata_of(obj).get("deletionTimestamp"))
+
+
 def condition_of(obj: Mapping[str, Any] | None, kind: str) -> Mapping[str, Any]:
     """A condition of an object, empty when it has none of that type."""
     status = (obj or {}).get("status")

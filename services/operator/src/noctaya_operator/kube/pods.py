@@ -77,6 +77,11 @@ def template_of(workload: Object | None) -> Object:
     return ((workload or {}).get("spec") or {}).get("template") or {}
 
 
+def containers_of(spec: Mapping[str, Any]) -> list[Object]:
+    """List the init containers of a Pod's spec, and then its other containers."""
+    return [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
+
+
 def devices_of(spec: Mapping[str, Any]) -> dict[str, str]:
     """Extended resources that a Pod takes; their names have a domain, unlike those of CPU and memory."""
     limits = (

@@ -12,7 +12,7 @@ import logging
 import random
 from collections.abc import Callable, Iterable
 
-from noctaya_operator.kube.cache import Cache, IndexFunction
+from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError
 from noctaya_operator.kube.listwatch import ListWatch, Timing
@@ -63,11 +63,13 @@ class Reflector:
         self.cache = Cache()
         self.synced = asyncio.Event()
         """Set once everything was listed, or the kind found absent; never cleared."""
+        self.needed = asyncio.Event()
         self._keep = keep
         self._on_failure = on_failure or (lambda resource, error: None)
         self._handlers: list[Handler] = []
         self._absence_handlers: list[Callable[[bool], None]] = []
-        self._absent = False
+        self.absent = False
+        """Whether the server does not serve the kind, as last seen."""
         everywhere = namespaces is None or not resource.namespaced
         scopes: list[str | None] = [None] if everywhere else [*sorted(set(namespaces or ()))]
         self._unsynced = set(scopes)
@@ -84,15 +86,6 @@ class Reflector:
             for scope in scopes
         ]
 
-    @property
-    def absent(self) -> bool:
-        """Whether the server does not serve the kind, as last seen."""
-        return self._absent
-
-    def add_index(self, name: str, function: IndexFunction) -> None:
-        """See `Cache.add_index`."""
-        self.cache.add_index(name, function)
-
     def subscribe(self, handler: Handler) -> None:
         """Call `handler` for every difference from now on; what is cached already is delivered as created."""
         self._handlers.append(handler)
@@ -108,6 +101,11 @@ class Reflector:
         async with asyncio.TaskGroup() as running:
             for stream in self._streams:
                 running.create_task(stream.run(), name=f"reflector of {self.resource}")
+
+    async def run_once_needed(self) -> None:
+        """The same, but only after somebody has set `needed`."""
+        await self.needed.wait()
+        await self.run()
 
     def _store(self, key: Key, obj: Object) -> None:
         old = self.cache.get(key)
@@ -143,9 +141,9 @@ class Reflector:
             _call(handler, old, new)
 
     def _set_absent(self, absent: bool) -> None:
-        if absent == self._absent:
+        if absent == self.absent:
             return
-        self._absent = absent
+        self.absent = absent
         log.info("%s %s", self.resource, "is not served" if absent else "is served now")
         for handler in self._absence_handlers:
             _call(handler, absent)
@@ -191,8 +189,7 @@ class _Scope:
         self._reflector._on_failure(self._reflector.resource, error)
 
     def _keys(self) -> list[Key]:
-        keys = self._reflector.cache.keys()
-        return [key for key in keys if self._namespace in {None, key.namespace}]
+        return list(map(key_of, self._reflector.cache.list(self._namespace)))
 
     def _synced(self) -> None:
         self._reflector._unsynced.discard(self._namespace)

@@ -83,35 +83,8 @@ VALIDATING_WEBHOOKS = Resource(
     _ADMISSION, "v1", "validatingwebhookconfigurations", "ValidatingWebhookConfiguration", namespaced=False
 )
 
-BUILT_IN: tuple[Resource, ...] = (
-    PODS,
-    SERVICES,
-    SECRETS,
-    CONFIGMAPS,
-    PVCS,
-    RESOURCE_QUOTAS,
-    NODES,
-    PERSISTENT_VOLUMES,
-    NAMESPACES,
-    DEPLOYMENTS,
-    JOBS,
-    PDBS,
-    HPAS,
-    ENDPOINT_SLICES,
-    NETWORK_POLICIES,
-    LEASES,
-    EVENTS,
-    STORAGE_CLASSES,
-    DAEMON_SETS,
-    CLAIM_TEMPLATES,
-    RESOURCE_CLAIMS,
-    RESOURCE_SLICES,
-    DEVICE_CLASSES,
-    LIMIT_RANGES,
-    ADMISSION_POLICIES,
-    ADMISSION_BINDINGS,
-    VALIDATING_WEBHOOKS,
-)
+BUILT_IN = tuple(value for value in globals().values() if isinstance(value, Resource))
+"""All kinds above."""
 
 
 def resource_of(obj: Mapping[str, Any], resources: Iterable[Resource] = BUILT_IN) -> Resource:

@@ -13,7 +13,9 @@ import heapq
 import math
 from collections import OrderedDict, deque
 from collections.abc import Callable, Hashable
-from typing import Generic, Protocol, TypeVar
+from typing import Generic, TypeVar
+
+from noctaya_operator.kube.metrics import QueueMetrics
 
 K = TypeVar("K", bound=Hashable)
 
@@ -31,44 +33,19 @@ class QueueShutDown(Exception):
     """The queue gives out no more keys."""
 
 
-class QueueObserver(Protocol):
-    """Receives the events of a queue, for metrics; see `metrics.QueueMetrics`."""
-
-    def added(self) -> None:
-        """A key was queued."""
-
-    def retried(self) -> None:
-        """A key was delayed because of a failure."""
-
-    def taken(self, waited: float) -> None:
-        """A key was taken into work after waiting so many seconds."""
-
-    def finished(self, worked: float) -> None:
-        """Work on a key ended after so many seconds."""
-
-
 class WorkQueue(Generic[K]):
     """A queue used inside one event loop.
 
     Args:
-        observer: receives its events.
+        metrics: where it counts its events.
         clock: monotonic seconds; the loop's by default.
-        base_delay: seconds after the first failure.
-        max_delay: seconds at most.
     """
 
     def __init__(
-        self,
-        *,
-        observer: QueueObserver | None = None,
-        clock: Callable[[], float] | None = None,
-        base_delay: float = BASE_DELAY,
-        max_delay: float = MAX_DELAY,
+        self, *, metrics: QueueMetrics | None = None, clock: Callable[[], float] | None = None
     ) -> None:
-        self._observer = observer
+        self._metrics = metrics
         self._clock = clock or (lambda: asyncio.get_running_loop().time())
-        self._base_delay = base_delay
-        self._max_delay = max_delay
         self._lanes: OrderedDict[str, dict[K, None]] = OrderedDict()
         self._queued: dict[K, float] = {}
         self._in_work: dict[K, float] = {}
@@ -80,6 +57,10 @@ class WorkQueue(Generic[K]):
         self._timer: asyncio.TimerHandle | None = None
         self._waiters: deque[asyncio.Future[None]] = deque()
         self._shut = False
+        if metrics:
+            metrics.depth.set_function(lambda: len(self))
+            metrics.unfinished.set_function(lambda: sum(self.in_work()))
+            metrics.longest.set_function(lambda: max(self.in_work(), default=0.0))
 
     def __len__(self) -> int:
         """Keys that wait to be taken."""
@@ -94,8 +75,8 @@ class WorkQueue(Generic[K]):
             return
         if key not in self._queued:
             self._queued[key] = self._clock()
-            if self._observer:
-                self._observer.added()
+            if self._metrics:
+                self._metrics.adds.inc()
         self._lanes.setdefault(lane, {}).setdefault(key, None)
         self._wake()
 
@@ -121,19 +102,15 @@ class WorkQueue(Generic[K]):
         """Queue a key after a delay that doubles until `forget`; returns the delay in seconds."""
         failures = self._failures.get(key, 0)
         self._failures[key] = failures + 1
-        delay = max(at_least, min(self._max_delay, self._base_delay * 2.0 ** min(failures, 60)))
-        if self._observer:
-            self._observer.retried()
+        delay = max(at_least, min(MAX_DELAY, BASE_DELAY * 2.0 ** min(failures, 60)))
+        if self._metrics:
+            self._metrics.retries.inc()
         self.add_after(key, delay, lane=lane)
         return delay
 
     def forget(self, key: K) -> None:
         """The key's work went well: its next failure is its first."""
         self._failures.pop(key, None)
-
-    def failures(self, key: K) -> int:
-        """Failures of the key since the last `forget`."""
-        return self._failures.get(key, 0)
 
     async def get(self) -> K:
         """The next key, now in work; call `done` afterwards. Raises `QueueShutDown`."""
@@ -156,8 +133,8 @@ class WorkQueue(Generic[K]):
             raise QueueShutDown
         key = self._pop()
         now = self._clock()
-        if self._observer:
-            self._observer.taken(now - self._queued[key])
+        if self._metrics:
+            self._metrics.waited.observe(now - self._queued[key])
         del self._queued[key]
         self._in_work[key] = now
         return key
@@ -165,8 +142,8 @@ class WorkQueue(Generic[K]):
     def done(self, key: K) -> None:
         """Work on the key ended; it is queued again if it was added meanwhile."""
         began = self._in_work.pop(key)
-        if self._observer:
-            self._observer.finished(self._clock() - began)
+        if self._metrics:
+            self._metrics.worked.observe(self._clock() - began)
         for lane in self._again.pop(key, {}):
             self.add(key, lane=lane)
 

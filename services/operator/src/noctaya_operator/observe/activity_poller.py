@@ -6,7 +6,6 @@ import asyncio
 import logging
 import math
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
@@ -18,6 +17,7 @@ from noctaya_service.process.supervisor import Supervisor
 from pydantic import ValidationError
 
 from noctaya_operator.facts.contenders import Requests
+from noctaya_operator.kube.backoff import wait_at_most
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of
 from noctaya_operator.kube.pods import address_of, is_ready
 from noctaya_operator.observe.poller import CONCURRENCY, ErrorStatus, Fetch, Poller, Unanswered, pod_url
@@ -129,10 +129,8 @@ class ActivityPoller(Poller[_Gateway]):
                 gateway.silent, failing_since = False, math.inf
             if before != (gateway.services, gateway.silent):
                 self._changed(pod)
-            with suppress(TimeoutError):
-                silence = SILENT_AFTER if gateway.silent else 0
-                async with asyncio.timeout(max(gateway.interval, silence, pause)):
-                    await gateway.hurry.wait()
+            silence = SILENT_AFTER if gateway.silent else 0
+            await wait_at_most(max(gateway.interval, silence, pause), gateway.hurry)
 
 
 def _urls(pods: Iterable[Object]) -> dict[Key, str]:

@@ -7,10 +7,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_core.cluster.limit_ranges import Bounds, bounds_of
+from noctaya_core.manifests.readable import mapping
 
 from noctaya_operator.facts.usage import sharing_group
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
@@ -18,7 +20,7 @@ from noctaya_operator.kube.cache import IndexFunction
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import ApiError
 from noctaya_operator.kube.listwatch import Timing
-from noctaya_operator.kube.objects import Key, Object, annotations_of, labels_of, metadata_of
+from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of, labels_of, metadata_of
 from noctaya_operator.kube.reflector import Reflector
 from noctaya_operator.kube.resources import (
     CONFIGMAPS,
@@ -35,6 +37,7 @@ from noctaya_operator.kube.resources import (
     Resource,
 )
 from noctaya_operator.observe.pruning import DEFAULT_CLASS
+from noctaya_operator.plan.autoscaling import asked_gateway
 
 OURS: Final = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY}"
 BY_SERVICE: Final = "service"
@@ -81,28 +84,22 @@ class Caches:
         timing: Timing | None = None,
         on_failure: Callable[[Resource, ApiError], None] | None = None,
     ) -> None:
-        scopes = tuple(namespaces) if namespaces is not None else None
-        self.namespaces = scopes
-        self.reflectors: dict[Resource, Reflector] = {
-            resource: Reflector(
-                client,
-                resource,
-                namespaces=scopes,
-                label_selector=kind.selector,
-                keep=kind.keep,
-                timing=timing,
-                on_failure=on_failure,
-            )
+        self.namespaces = tuple(namespaces) if namespaces is not None else None
+        self.new_reflector = partial(
+            Reflector, client, namespaces=self.namespaces, timing=timing, on_failure=on_failure
+        )
+        self.reflectors = {
+            resource: self.new_reflector(resource, label_selector=kind.selector, keep=kind.keep)
             for resource, kind in kinds.items()
         }
         self._required = [resource for resource, kind in kinds.items() if not kind.optional]
         for resource in (PODS, ENDPOINT_SLICES, PVCS):
-            self.reflectors[resource].add_index(BY_SERVICE, _index(service_of))
-        self.reflectors[PODS].add_index(BY_GATEWAY, _index(gateway_of))
-        self.reflectors[PODS].add_index(BY_SHARED_DEVICE, _index(sharing_group))
+            self.reflectors[resource].cache.add_index(BY_SERVICE, _index(service_of))
+        self.reflectors[PODS].cache.add_index(BY_GATEWAY, _index(gateway_of))
+        self.reflectors[PODS].cache.add_index(BY_SHARED_DEVICE, _index(sharing_group))
         services = self.reflectors[LLM_SERVICES]
-        services.add_index(BY_RUNTIME, _index(resolved_runtime))
-        services.add_index(BY_RUNTIME_SELECTOR, runtime_selectors)
+        services.cache.add_index(BY_RUNTIME, _index(resolved_runtime))
+        services.cache.add_index(BY_RUNTIME_SELECTOR, runtime_selectors)
 
     @property
     def unsynced(self) -> list[Resource]:
@@ -125,10 +122,17 @@ class Caches:
         """Pods, EndpointSlices or claims of a service."""
         return self.reflectors[resource].cache.by_index(BY_SERVICE, str(key))
 
-    def of_gateway(self, resource: Resource, key: Key, *, label: str) -> Sequence[Object]:
+    def of_gateway(self, key: Key, *, label: str = names.LABEL_GATEWAY) -> list[Object]:
         """Pods of an LLMGateway that have a label."""
-        found = self.reflectors[resource].cache.by_index(BY_GATEWAY, str(key))
+        found = self.reflectors[PODS].cache.by_index(BY_GATEWAY, str(key))
         return [obj for obj in found if label in labels_of(obj)]
+
+    def gateways_of(self, service: Key, reached: str | None) -> list[Object]:
+        """Find a service's own gateway Pods, and those of the LLMGateways that clients and KEDA reach."""
+        pods = [pod for pod in self.of_service(PODS, service) if names.LABEL_GATEWAY in labels_of(pod)]
+        for name in filter(None, {reached, asked_gateway(self.get(SCALED_OBJECTS, service))}):
+            pods += self.of_gateway(Key(service.namespace, name))
+        return pods
 
     def bounds(self, namespace: str) -> tuple[Bounds, ...]:
         """Return what a namespace's LimitRanges allow; empty if there are none, or they can't be read."""
@@ -137,11 +141,8 @@ class Caches:
 
     def growing_classes(self) -> frozenset[str]:
         """Names of the StorageClasses whose volumes can grow, as far as that can be read."""
-        return frozenset(
-            str(metadata_of(storage).get("name"))
-            for storage in self.reflectors[STORAGE_CLASSES].cache
-            if storage.get("allowVolumeExpansion") is True
-        )
+        classes = self.reflectors[STORAGE_CLASSES].cache
+        return frozenset(key_of(storage).name for storage in classes if storage["allowVolumeExpansion"])
 
     def storage_classes(self) -> dict[str, bool] | None:
         """Names of the StorageClasses and whether each is the default; None when they can't be read."""
@@ -196,8 +197,7 @@ def _index(value_of: Callable[[Object], Key | str | None]) -> IndexFunction:
 
 def _inside(obj: Mapping[str, Any], field: str) -> Mapping[str, Any]:
     """A field that ought to be a mapping; empty when it is something else."""
-    value = obj.get(field)
-    return value if isinstance(value, Mapping) else {}
+    return mapping(obj.get(field))
 
 
 class Removals:

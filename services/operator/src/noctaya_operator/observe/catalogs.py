@@ -7,14 +7,18 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from itertools import takewhile
 
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway
 from pydantic import ValidationError
 
+from noctaya_operator.kube.cache import Cache
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of
 from noctaya_operator.kube.reflector import Reflector
+from noctaya_operator.observe.caches import BY_RUNTIME_SELECTOR
 from noctaya_operator.plan.error import explain
+from noctaya_operator.plan.revision import has_update_policy
 
 
 class GatewayCatalog:
@@ -104,18 +108,14 @@ class RuntimeCatalog:
 
     def __init__(self, reflector: Reflector) -> None:
         self._parsed: dict[Key, InferenceRuntime] = {}
-        self._broken: dict[Key, str] = {}
+        self.broken: dict[str, str] = {}
+        """Why runtimes can't be parsed, by name."""
         self._listeners: list[Callable[[set[str]], None]] = []
         reflector.subscribe(self._changed)
 
     def all(self) -> Sequence[InferenceRuntime]:
         """Every runtime that can be used, in order of name; one that is being deleted is still used."""
         return [self._parsed[key] for key in sorted(self._parsed)]
-
-    @property
-    def broken(self) -> Mapping[str, str]:
-        """Why runtimes can't be parsed, by name."""
-        return {key.name: why for key, why in self._broken.items()}
 
     def subscribe(self, listener: Callable[[set[str]], None]) -> None:
         """Call `listener` with the `caches.runtime_selectors` that a change may answer differently."""
@@ -125,15 +125,50 @@ class RuntimeCatalog:
         if (key := changed_key(old, new, _desired)) is None:
             return
         self._parsed.pop(key, None)
-        self._broken.pop(key, None)
+        self.broken.pop(key.name, None)
         if new is not None:
             try:
                 self._parsed[key] = InferenceRuntime.model_validate(new)
             except ValidationError as error:
-                self._broken[key] = explain(error)
+                self.broken[key.name] = explain(error)
         affected = set(selectors_of(old)) | set(selectors_of(new))
         for listener in self._listeners:
             listener(affected)
+
+
+class RuntimeChanges:
+    """Numbers the changes of runtimes, and notes after which one each service's last pass began."""
+
+    def __init__(self, catalog: RuntimeCatalog, services: Cache) -> None:
+        self._services = services
+        self._newest = 1
+        self._by_selector: dict[str, int] = {}
+        self._reported: dict[Key, int] = {}
+        catalog.subscribe(self._changed)
+
+    @contextmanager
+    def reporting(self, service: Key) -> Iterator[None]:
+        """Enclose a pass over a service. One that raises doesn't count."""
+        known = self._newest
+        yield
+        self._reported[service] = known
+
+    def forget(self, service: Key) -> None:
+        """Drop a deleted service."""
+        self._reported.pop(service, None)
+
+    def have_reported(self, runtime: Object) -> list[bool]:
+        """Say of each of the runtime's services with an update policy whether its status is current."""
+        return [
+            self._reported.get(key_of(service), 0) >= self._by_selector.get(selector, 1)
+            for selector in selectors_of(runtime)
+            for service in self._services.by_index(BY_RUNTIME_SELECTOR, selector)
+            if has_update_policy(service) and not deleting(service)
+        ]
+
+    def _changed(self, selectors: set[str]) -> None:
+        self._newest += 1
+        self._by_selector |= dict.fromkeys(selectors, self._newest)
 
 
 def _desired(obj: Object) -> tuple[object, bool]:

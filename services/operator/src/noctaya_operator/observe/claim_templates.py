@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping
 
 from noctaya_api.conditions import StepReason
@@ -29,13 +28,7 @@ class ClaimTemplates:
     def __init__(self, client: KubeClient, reflector: Reflector) -> None:
         self._client = client
         self.reflector = reflector
-        self._needed = asyncio.Event()
-        reflector.add_index(BY_SERVICE, lambda template: [str(service_of(template))])
-
-    async def run(self) -> None:
-        """Watch from the first need until cancelled."""
-        await self._needed.wait()
-        await self.reflector.run()
+        reflector.cache.add_index(BY_SERVICE, lambda template: [str(service_of(template))])
 
     async def of_service(self, watched: Watched, claim: DeviceClaim | None) -> dict[ObjectRef, Object]:
         """The cached templates of a service. Raises PlanError or StepFailed if it needs one in vain."""
@@ -43,10 +36,10 @@ class ClaimTemplates:
         if claim is None:
             former = claimed_template(watched.deployment or {})
             if former.startswith(f"{key.name}-{CLAIM_NAME}-"):
-                self._needed.set()  # to delete it after the rollout
+                self.reflector.needed.set()  # to delete it after the rollout
         elif not self.reflector.synced.is_set() or self.reflector.absent:
             await self._check_access(claim.template)
-            self._needed.set()
+            self.reflector.needed.set()
         cached = self.reflector.cache.by_index(BY_SERVICE, str(key))
         return {ObjectRef(CLAIM_TEMPLATES, key_of(template)): template for template in cached}
 

@@ -13,7 +13,7 @@ from noctaya_api import names
 from noctaya_core.turns import Turn
 from noctaya_core.turns.messages import turn_id
 
-from noctaya_operator.facts.contenders import NO_TURNS, Observed, Policy, gone_by, policy_of, warm_at
+from noctaya_operator.facts.contenders import NO_TURNS, Observed, Policy, may_run, policy_of, warm_at
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import (
     Key,
@@ -23,13 +23,11 @@ from noctaya_operator.kube.objects import (
     condition_of,
     deleting,
     key_of,
-    labels_of,
 )
-from noctaya_operator.kube.pods import finished, is_ready
+from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches
-from noctaya_operator.plan.autoscaling import asked_gateway
 from noctaya_operator.room.accounts import lacks_room, pod_of_template
 from noctaya_operator.watched import engines
 
@@ -107,16 +105,8 @@ class Contenders:
     def gateways(self, service: Key, now: datetime) -> list[Object]:
         """The gateway Pods that may have requests of a service."""
         status = (self._caches.get(LLM_SERVICES, service) or {}).get("status") or {}
-        shared = {status.get("gateway"), asked_gateway(self._caches.get(SCALED_OBJECTS, service))}
-        pods = [
-            pod
-            for pod in self._caches.of_service(PODS, service)
-            if labels_of(pod).get(names.LABEL_GATEWAY) == service.name
-        ]
-        for name in filter(None, shared):
-            pods += self._caches.of_gateway(PODS, Key(service.namespace, name), label=names.LABEL_GATEWAY)
-        present = (pod for pod in pods if (lost := gone_by(pod)) is None or now.timestamp() < lost)
-        return [pod for pod in present if not finished(pod)]
+        pods = self._caches.gateways_of(service, status.get("gateway"))
+        return [pod for pod in pods if may_run(pod, now)]
 
     def observe(
         self,

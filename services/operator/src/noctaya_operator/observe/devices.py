@@ -77,7 +77,6 @@ class ClaimedDevices:
     def __init__(self, client: KubeClient) -> None:
         self._client = client
         self._reads = ReadCache()
-        self._swept = 0.0
         self._reading = asyncio.Lock()
 
     async def parts(self, pods: Sequence[Object]) -> tuple[dict[str, list[tuple[str, float | None]]], bool]:
@@ -96,9 +95,7 @@ class ClaimedDevices:
                 reads = {_SLICES: partial(read_devices, self._client)}
                 await self._reads.refresh(reads, max_age=DEVICES_MAX_AGE if known else self._reads.min_age)
                 failed |= self._reads[_SLICES].failed
-            if (now := asyncio.get_running_loop().time()) >= self._swept + DEVICES_MAX_AGE:
-                self._swept = now
-                self._reads.forget_unwanted()
+            self._reads.forget_unwanted(every=DEVICES_MAX_AGE)
             return {name: list(map(self._part, found)) for name, found in given.items()}, failed
 
     def _part(self, allocation: Allocation) -> tuple[str, float | None]:
@@ -186,7 +183,5 @@ class DeviceReader:
             found = (await self._client.list_all(RESOURCE_QUOTAS, namespace)).items
             return list(map(quota_of, found)), len(found)
 
-        titles = {f"quotas on claims of {namespace}": namespace for namespace in namespaces}
-        reads = {title: partial(read, namespace) for title, namespace in titles.items()}
-        await self._reads.refresh(reads, max_age=max_age)
-        return {namespace: self._reads[title].value or [] for title, namespace in titles.items()}
+        entries = await self._reads.each("quotas on claims of", namespaces, read, max_age)
+        return {namespace: entry.value or [] for namespace, entry in entries.items()}

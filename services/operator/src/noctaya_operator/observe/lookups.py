@@ -7,9 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Final
 
 from noctaya_api import names
@@ -62,28 +61,20 @@ class Lookups:
         self._namespaces = ReadCache()
         self._reading_namespace = asyncio.Lock()
         self._nodes = ReadCache()
-        self._nodes_swept = 0.0
         self._reading_nodes = asyncio.Lock()
 
-    async def nodes(self, wanted: Iterable[str]) -> tuple[Mapping[str, Object], bool]:
+    async def nodes(self, wanted: Collection[str]) -> tuple[Mapping[str, Object], bool]:
         """The nodes with devices that can be read, by name, and whether a read failed that may succeed."""
 
         async def read(name: str) -> tuple[Object, int]:
             return keep_node(await self._client.get(NODES, "", name)) or {}, 1
 
-        titles = {name: f"Node {name}" for name in wanted}
         async with self._reading_nodes:
-            reads = {title: partial(read, name) for name, title in titles.items()}
-            max_age = RETRY_AFTER if any(map(self._node_failed, reads)) else NODE_MAX_AGE
-            await self._nodes.refresh(reads, max_age=max_age)
-            if (now := asyncio.get_running_loop().time()) >= self._nodes_swept + NODE_MAX_AGE:
-                self._nodes_swept = now
-                self._nodes.forget_unwanted()
-            found = {name: node for name, title in titles.items() if (node := self._nodes[title].value)}
-            return found, any(map(self._node_failed, reads))
-
-    def _node_failed(self, title: str) -> bool:
-        return self._nodes[title].failed
+            is_retry = any(self._nodes[f"Node {name}"].failed for name in wanted)
+            entries = await self._nodes.each("Node", wanted, read, RETRY_AFTER if is_retry else NODE_MAX_AGE)
+            self._nodes.forget_unwanted(every=NODE_MAX_AGE)
+        found = {name: entry.value for name, entry in entries.items() if entry.value}
+        return found, any(entry.failed for entry in entries.values())
 
     async def namespace_labels(self, namespace: str) -> Mapping[str, str]:
         """The labels of a namespace, which name its Pod Security level; empty when they can't be read."""
@@ -95,10 +86,9 @@ class Lookups:
         # A pass that found another's read under way would go on without its answer.
         async with self._reading_namespace:
             refused = pod_security_problem(namespace, self._namespaces[name].value or {})
-            await self._namespaces.refresh({name: read}, max_age=0 if refused else NAMESPACE_MAX_AGE)
-            labels: Mapping[str, str] = self._namespaces[name].value or {}
+            entry = await self._namespaces.one(name, read, 0 if refused else NAMESPACE_MAX_AGE)
             self._namespaces.forget_unwanted()
-        return labels
+        return entry.value or {}
 
     async def engine_failure(self, pods: Sequence[Object]) -> EngineFailure | None:
         """What the engine that crashed last in these Pods has said. The log of a crash is read once."""

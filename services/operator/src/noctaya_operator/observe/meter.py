@@ -60,27 +60,22 @@ class _Account:
     """The gateways' reports of health that the last pass had."""
 
 
+@dataclass
 class Meter:
     """One account for each service that this leader has passed over; `now` is the wall clock."""
 
-    def __init__(
-        self,
-        caches: Caches,
-        lookups: Lookups,
-        fetch: Fetch,
-        *,
-        now: Callable[[], datetime],
-        monotonic: Callable[[], float],
-        supervisor: Supervisor | None = None,
-    ) -> None:
-        self._caches = caches
-        self._lookups = lookups
-        self._now = now
+    caches: Caches
+    lookups: Lookups
+    fetch: Fetch
+    now: Callable[[], datetime]
+    monotonic: Callable[[], float]
+    supervisor: Supervisor
+
+    def __post_init__(self) -> None:
         self._accounts: dict[Key, _Account] = {}
-        self._poller = BusyPoller(fetch, now=self._time, supervisor=supervisor)
+        self._poller = BusyPoller(self.fetch, now=self._time, supervisor=self.supervisor)
         self._poller.subscribe(self._polled)
         self._changed: Callable[[Key], None] = lambda service: None
-        self._monotonic = monotonic
         self._watched_until: datetime | None = None
 
     def begin(self, changed: Callable[[Key], None], *, watched_until: datetime | None) -> None:
@@ -101,8 +96,8 @@ class Meter:
         """Read the facts for the ledger, and the replicas' health. Metrics stand still until `stored`."""
         key, pods = key_of(watched.service), placed(watched.pods)
         wanted = {node_of([pod]) for pod in pods if pod["spec"].get("devices") and not device_class_of(pod)}
-        nodes, failed = await self._lookups.nodes(wanted) if wanted else ({}, False)
-        claimed, unread = await self._lookups.devices.parts(pods)
+        nodes, failed = await self.lookups.nodes(wanted) if wanted else ({}, False)
+        claimed, unread = await self.lookups.devices.parts(pods)
         account = self._account(watched.service)
         account.created = creation_time(watched.service)
         before = watched.status.usage or account.usage
@@ -114,8 +109,8 @@ class Meter:
         awaited = account.resumed and before is not None and self._resume(watched, before)
         answers = self._poller.answers(key)
         runtimes = {labels_of(pod)[names.LABEL_RUNTIME] for pod in pods}
-        by_group = self._caches.reflectors[PODS].cache.by_index
-        now, wall = self._time(key), self._now()
+        by_group = self.caches.reflectors[PODS].cache.by_index
+        now, wall = self._time(key), self.now()
         as_of = datetime.fromisoformat(before.as_of) if before else now
         account.health = _health(answers, account.leaving)
         if failed or unread:
@@ -171,8 +166,8 @@ class Meter:
         key = key_of(service)
         if key not in self._accounts or self._accounts[key].uid != uid_of(service):
             self.forget(key)
-            origin = self._now() - timedelta(seconds=self._monotonic())
-            self._accounts[key] = _Account(uid=uid_of(service), created=self._now(), origin=origin)
+            origin = self.now() - timedelta(seconds=self.monotonic())
+            self._accounts[key] = _Account(uid=uid_of(service), created=self.now(), origin=origin)
         return self._accounts[key]
 
     def _gateways(self, watched: Watched, shared: LLMGateway | None) -> Iterator[tuple[str, Object]]:
@@ -180,15 +175,14 @@ class Meter:
         key = key_of(watched.service)
         pods = {"": watched.labelled_pods(names.LABEL_GATEWAY)}
         if shared is not None:
-            gateway = Key(key.namespace, shared.name)
-            pods[f"?service={key}"] = [*self._caches.of_gateway(PODS, gateway, label=names.LABEL_GATEWAY)]
+            pods[f"?service={key}"] = self.caches.of_gateway(Key(key.namespace, shared.name))
         for query, found in pods.items():
             for pod in found:
                 for address in operations_addresses([pod]):
                     yield pod_url(*address, names.PATH_USAGE + query), pod
 
     def _time(self, service: Key) -> datetime:
-        return self._accounts[service].origin + timedelta(seconds=self._monotonic())
+        return self._accounts[service].origin + timedelta(seconds=self.monotonic())
 
     def _horizon(self, service: Key) -> datetime:
         account = self._accounts[service]
@@ -223,7 +217,7 @@ class Meter:
             self._changed(service)
 
     def _time_sliced(self, runtime: str) -> bool:
-        found: object = self._caches.get(INFERENCE_RUNTIMES, Key("", runtime))
+        found: object = self.caches.get(INFERENCE_RUNTIMES, Key("", runtime))
         for name in ("spec", "accelerator", "sharing", "timeSliced"):
             found = found.get(name) if isinstance(found, dict) else None
         return found is True

@@ -124,10 +124,9 @@ class RoomReader:
             pools.devices,
         ):
             pools = NodePools(candidates, loads, unread, accounts.pools)
-        room = self._room
-        facts = (pools, quotas, requests, accounts, queues)
-        if facts != (room.nodes, room.quotas, room.requests, room.accounts, room.queues):
-            self._room = ClusterRoom(*facts)
+        room = ClusterRoom(pools, quotas, requests, accounts, queues)
+        if room != self._room:
+            self._room = room
         self.again_in = min(FRESH, self._reads.min_age) if self._reads.predates(self._changed_at) else FRESH
         self._reads.forget_unwanted()
         self._waiting, self._replicas, self._read_at = waiting, replicas, now
@@ -141,19 +140,17 @@ class RoomReader:
         Nodes without extended resources are left out, unless `every` is set.
         """
         kind, keep = ("node", pruning.keep_any_node) if every else ("accelerator node", pruning.keep_node)
-        await self._reads.refresh({f"{kind}s": partial(self._list, NODES, keep)}, max_age=max_age)
-        if (listed := self._reads[f"{kind}s"].value) is not None:
+        listed = await self._reads.one(f"{kind}s", partial(self._list, NODES, keep), max_age)
+        if listed.value is not None:
             self.hidden = False
-            return {node["metadata"]["name"]: node for node in listed}, {}
+            return {node["metadata"]["name"]: node for node in listed.value}, {}
         specs: defaultdict[str, list[Object]] = defaultdict(list)
         for pod in replicas:
             specs[pod["spec"]["nodeName"]].append(pod["spec"])
         reads = {f"{kind} {name}": partial(self._get, NODES, Key("", name), keep) for name in specs}
         await self._reads.refresh(reads, max_age=max_age)
         found = {name: self._reads[f"{kind} {name}"] for name in sorted(specs)}
-        hidden = (
-            any(entry.forbidden for entry in found.values()) if found else self._reads[f"{kind}s"].forbidden
-        )
+        hidden = any(entry.forbidden for entry in found.values()) if found else listed.forbidden
         if hidden and not self.hidden:
             log.warning("nodes can't be read, so turns may not help")
         self.hidden = hidden
@@ -166,10 +163,8 @@ class RoomReader:
         """What other workloads take of these nodes, where their Pods can be listed."""
         if self._caches.namespaces is not None:
             return {}
-        names = {f"Pods on node {node}": node for node in nodes}
-        reads = {name: partial(self._load, node) for name, node in names.items()}
-        await self._reads.refresh(reads, max_age=max_age)
-        return {node: load for name, node in names.items() if (load := self._reads[name].value) is not None}
+        entries = await self._reads.each("Pods on node", nodes, self._load, max_age)
+        return {node: entry.value for node, entry in entries.items() if entry.value is not None}
 
     async def _load(self, node: str) -> tuple[Load, int]:
         load, count = Load(), 0
@@ -183,11 +178,10 @@ class RoomReader:
     async def _quotas(self, waiting: Sequence[Object], max_age: float) -> dict[str, list[Quota]]:
         """The quotas of the namespaces in which one may hold a Pod back, where they can be read."""
         namespaces = {pod["metadata"]["namespace"] for pod in waiting if may_await_quota(pod)}
-        reads = {f"quotas of {namespace}": partial(self._quotas_of, namespace) for namespace in namespaces}
-        await self._reads.refresh(reads, max_age=max_age)
+        entries = await self._reads.each("quotas of", namespaces, self._quotas_of, max_age)
         found = {}
-        for namespace in namespaces:
-            if (quotas := self._reads[f"quotas of {namespace}"].value) is not None:
+        for namespace, entry in entries.items():
+            if (quotas := entry.value) is not None:
                 # Our Pods that have no node, or have finished, are charged but are nobody's replicas.
                 ours = self._caches.reflectors[PODS].cache.list(namespace)
                 engines = (pod for pod in ours if "devices" in pod["spec"])
@@ -206,10 +200,8 @@ class RoomReader:
         """The claims of waiting Pods, with None for those that don't exist. Reads their volumes too."""
         keys = {key for pod in waiting for key in _claims_of(pod)}
         claims = {key: claim for key in keys if (claim := self._caches.get(PVCS, key)) is not None}
-        foreign = {f"claim {key}": key for key in keys - claims.keys()}
-        reads = {name: partial(self._get, PVCS, key, pruning.keep_claim) for name, key in foreign.items()}
-        await self._reads.refresh(reads, max_age=max_age)
-        entries = {key: self._reads[name] for name, key in foreign.items()}
+        read = partial(self._get, PVCS, keep=pruning.keep_claim)
+        entries = await self._reads.each("claim", keys - claims.keys(), read, max_age)
         found = claims | {key: entry.value for key, entry in entries.items() if entry.value or entry.missing}
         volumes = {name for claim in found.values() if claim and (name := claim["spec"].get("volumeName"))}
         reads = {

@@ -175,9 +175,8 @@ class PodWaits:
                 page = await self._client.list_all(former, key.namespace, label_selector=selector)
             return [condition_of(each, "QuotaReserved") for each in page.items], len(page.items)
 
-        title = f"the Workload of Pod {key}"
-        await self._reads.refresh({title: read}, max_age=max_age)
-        for condition in self._reads[title].value or ():
+        entry = await self._reads.one(f"the Workload of Pod {key}", read, max_age)
+        for condition in entry.value or ():
             return str(condition.get("reason", "")), str(condition.get("message", ""))
         created = (event.note.rpartition("/")[2] for event in events if event.reason == "CreatedWorkload")
         if (name := next(created, None)) is None:
@@ -225,10 +224,9 @@ class PodWaits:
             page = await self._client.list_all(EVENTS, key.namespace, field_selector=selector, keep=keep)
             return list(filter(None, map(_seen, page.items))), len(page.items)
 
-        title = f"Events of {obj['kind']} {key}"
-        await self._reads.refresh({title: read}, max_age=max_age)
+        entry = await self._reads.one(f"Events of {obj['kind']} {key}", read, max_age)
         self._reads.forget_unwanted()
-        return self._reads[title]
+        return entry
 
     async def _nodes(self) -> Sequence[Object]:
         read = partial(list_nodes, self._client)

@@ -32,7 +32,7 @@ class ProgressPoller(Poller[_Agent]):
 
     def follow(self, service: Key, address: str, *, port: int = names.PREWARM_PORT) -> Report | None:
         """Poll the agent at `address` from now on; returns its last report, None before the first."""
-        url = progress_url(address, port=port)
+        url = pod_url(address, port, names.PATH_PROGRESS)
         if service not in self._targets or self._targets[service].url != url:
             self._start("prewarm-progress", self._poll, service, _Agent(url))
         return self._targets[service].report
@@ -49,8 +49,3 @@ class ProgressPoller(Poller[_Agent]):
                 agent.report = report
                 self._changed(service)
             await asyncio.sleep(wait)
-
-
-def progress_url(address: str, *, port: int = names.PREWARM_PORT) -> str:
-    """Where the agent at an address answers."""
-    return pod_url(address, port, names.PATH_PROGRESS)

@@ -15,7 +15,9 @@ from noctaya_core.cluster.cards import describes_cards
 from noctaya_core.standby.problems import LOCKS_VOLUME
 
 from noctaya_operator.cluster.drift import keep_own_fields
-from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of
+from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, metadata_of
+from noctaya_operator.kube.pods import containers_of
+from noctaya_operator.kube.reflector import without_managed_fields
 from noctaya_operator.plan.accelerators import HOST_MOUNTS
 from noctaya_operator.plan.keys import CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME
 from noctaya_operator.render.metadata import MARKS, SAFE_VOLUMES
@@ -66,13 +68,10 @@ def keep_written(obj: Object) -> Object:
 
 def keep_custom(obj: Object) -> Object:
     """An object of one of our own kinds: everything but who wrote it."""
-    metadata = obj.get("metadata")
-    if isinstance(metadata, dict):
-        metadata.pop("managedFields", None)
-        annotations = metadata.get("annotations")
-        if isinstance(annotations, dict):
-            annotations.pop("kubectl.kubernetes.io/last-applied-configuration", None)
-    return obj
+    annotations = metadata_of(obj).get("annotations")
+    if isinstance(annotations, dict):
+        annotations.pop("kubectl.kubernetes.io/last-applied-configuration", None)
+    return without_managed_fields(obj)
 
 
 def keep_pod(obj: Object) -> Object:
@@ -83,12 +82,7 @@ def keep_pod(obj: Object) -> Object:
     if notices:
         kept["metadata"]["annotations"] = notices
     spec = obj["spec"] if isinstance(obj.get("spec"), dict) else {}
-    containers = [
-        _container(entry)
-        for group in ("initContainers", "containers")
-        for entry in spec.get(group) or ()
-        if isinstance(entry, dict)
-    ]
+    containers = [_container(entry) for entry in containers_of(spec) if isinstance(entry, dict)]
     kept["spec"] = {"nodeName": spec.get("nodeName"), "containers": containers}
     volumes = spec.get("volumes") or ()
     key_volumes = (CLIENT_KEYS_VOLUME, ENGINE_KEY_VOLUME)

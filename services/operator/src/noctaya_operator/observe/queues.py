@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 from noctaya_core.cluster.queues import Queue, read_queues
@@ -31,19 +30,13 @@ class QueueWatch:
 
     def __init__(self, client: KubeClient) -> None:
         self.reflector = Reflector(client, QUEUES, keep=pruning.keep_queue)
-        self._wanted = asyncio.Event()
         self._listed_by: float | None = None
-
-    async def run(self) -> None:
-        """Watch from the first call of `queues`, until cancelled."""
-        await self._wanted.wait()
-        await self.reflector.run()
 
     async def queues(self) -> dict[str, Queue] | None:
         """Return the queues by name, or None if they can't be read."""
         if self._listed_by is None:
             self._listed_by = asyncio.get_running_loop().time() + FIRST_LIST
-            self._wanted.set()
+            self.reflector.needed.set()
         with suppress(TimeoutError):
             async with asyncio.timeout_at(self._listed_by):
                 await self.reflector.synced.wait()
@@ -62,14 +55,11 @@ class QueueReader:
         """Read the queues, and the Pods of other workloads that share a limit with the `waiting` Pods."""
         if not any(map(is_under_volcano, waiting)):
             return QueuePools()
-        await self._reads.refresh({"Volcano's queues": self._queues}, max_age=max_age)
-        pools: QueuePools = self._reads["Volcano's queues"].value or QueuePools()
-        reads = {
-            f"Volcano's Pods in {namespace}": partial(self._others, namespace)
-            for namespace in pools.rival_namespaces(waiting)
-        }
-        await self._reads.refresh(reads, max_age=max_age)
-        found = [self._reads[name].value for name in reads]
+        listed = await self._reads.one("Volcano's queues", self._queues, max_age)
+        pools: QueuePools = listed.value or QueuePools()
+        namespaces = pools.rival_namespaces(waiting)
+        entries = await self._reads.each("Volcano's Pods in", namespaces, self._others, max_age)
+        found = [entry.value for entry in entries.values()]
         if None in found:
             return QueuePools()  # a queue would seem to have more for models than it has
         return pools.without(pod for pods in found for pod in pods)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, TypeVar
 
 from noctaya_operator.kube.errors import ApiError, Forbidden, NotFound
 
@@ -26,6 +27,7 @@ OBJECTS_PER_READ: Final = 50
 
 Read = Callable[[], Awaitable[tuple[Any, int]]]
 """Returns what to keep, and how many objects the API server sent."""
+K = TypeVar("K")
 Rechecks = list[float]
 """Collects the seconds after which something that a pass has read may have changed without an event."""
 
@@ -55,6 +57,7 @@ class ReadCache:
     def __init__(self) -> None:
         self._entries: dict[str, Entry] = {}
         self._wanted: set[str] = set()
+        self._swept = 0.0
         self._slots = asyncio.Semaphore(CONCURRENCY)
 
     def __getitem__(self, name: str) -> Entry:
@@ -69,6 +72,19 @@ class ReadCache:
         """Whether an answer that was wanted since `forget_unwanted` is from before a time, and can change."""
         entries = (self._entries[name] for name in self._wanted)
         return any(entry.cost and entry.not_before <= entry.asked_at < time for entry in entries)
+
+    async def one(self, title: str, read: Read, max_age: float) -> Entry:
+        """Refresh one entry, and return it."""
+        await self.refresh({title: read}, max_age=max_age)
+        return self[title]
+
+    async def each(
+        self, title: str, keys: Iterable[K], read: Callable[[K], Awaitable[tuple[Any, int]]], max_age: float
+    ) -> dict[K, Entry]:
+        """Refresh the entry `TITLE KEY` of each key, and return them all."""
+        titles = {key: f"{title} {key}" for key in keys}
+        await self.refresh({name: partial(read, key) for key, name in titles.items()}, max_age=max_age)
+        return {key: self[name] for key, name in titles.items()}
 
     async def refresh(self, reads: Mapping[str, Read], *, max_age: float, lasting: bool = False) -> None:
         """Make those reads that are older than `max_age`. A `lasting` answer is not read again."""
@@ -103,9 +119,13 @@ class ReadCache:
             for name in unanswered:
                 entries[name].not_before = now + RETRY_AFTER
 
-    def forget_unwanted(self) -> None:
-        """Drop the entries that no `refresh` has asked for since the last call, once they are stale."""
-        oldest = asyncio.get_running_loop().time() - RETRY_AFTER
+    def forget_unwanted(self, *, every: float = 0.0) -> None:
+        """Drop the stale entries that nobody has asked for since the last time, if that is `every` s ago."""
+        now = asyncio.get_running_loop().time()
+        if now < self._swept + every:
+            return
+        self._swept = now
+        oldest = now - RETRY_AFTER
         self._entries = {
             name: entry
             for name, entry in self._entries.items()

@@ -13,7 +13,6 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_operator.cluster.model_names import Rival, spellings
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of
 from noctaya_operator.kube.pods import active, is_ready
-from noctaya_operator.kube.resources import PODS
 from noctaya_operator.object_names import GatewayNames, ObjectNames, deployment_ref
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.catalogs import GatewayCatalog
@@ -50,7 +49,7 @@ class SharedGateways:
 
     def pods(self, gateway: Key, *, label: str = names.LABEL_GATEWAY) -> list[Object]:
         """The active gateway Pods of an LLMGateway, or with `LABEL_SCALER` those of its scaler."""
-        return list(filter(active, self.caches.of_gateway(PODS, gateway, label=label)))
+        return list(filter(active, self.caches.of_gateway(gateway, label=label)))
 
     def deployment_owner(self, gateway: Key) -> list[Object]:
         """The gateway's Deployment as the co-owner of its other objects; empty while it can't be."""
@@ -89,7 +88,7 @@ class SharedGateways:
             gateway=gateway,
             deployment=self.live.cached(deployment_ref(shared)),
             pods=pods,
-            scalers=self.caches.of_gateway(PODS, shared, label=names.LABEL_SCALER),
+            scalers=self.caches.of_gateway(shared, label=names.LABEL_SCALER),
             scaler_service=self.live.cached(GatewayNames(gateway).scaler_service),
             files=documents.files(key.name),
             written=documents.written(key.name),

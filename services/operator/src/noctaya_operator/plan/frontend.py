@@ -130,7 +130,7 @@ class FrontendPlan:
     @property
     def aggregated(self) -> bool:
         """Whether several gateways report to an aggregate scaler."""
-        return self.defaults.gateways > 1
+        return self.defaults.gateway_replicas > 1
 
     @property
     def scaling(self) -> Scaling:

@@ -35,6 +35,7 @@ from noctaya_operator.kube.objects import Object, key_of, metadata_of
 from noctaya_operator.kube.pods import template_of
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.allowed_metadata import with_allowed_metadata
+from noctaya_operator.plan.autoscaling import trigger_metadata
 from noctaya_operator.plan.frontend import EngineInterface, FrontendPlan, override_of, too_long
 from noctaya_operator.plan.keys import (
     ENGINE_KEY_FIELD,
@@ -71,7 +72,7 @@ def plan_refused(
     """Never fails. `objects` are the service's own; `document` is the one at an LLMGateway, or empty."""
     key, spec = key_of(service), mapping(service.get("spec"))
     own = ObjectNames(service=key.name, namespace=key.namespace)
-    gateway, backend = (template_of(objects.get(ref)) for ref in (own.gateway, own.backend))
+    gateway = template_of(objects.get(own.gateway))
     former_engine_key = volume_reference(gateway.get("spec", {}), ENGINE_KEY_VOLUME) or file_reference(
         document.get(ENGINE_KEY_FIELD)
     )
@@ -91,7 +92,7 @@ def plan_refused(
         names=own,
         defaults=defaults,
         pod_templates=defaults.pod_templates,
-        engine=_running_engine(settings, backend) if settings else UNKNOWN_ENGINE,
+        engine=_running_engine(settings) if settings else UNKNOWN_ENGINE,
         initial_engine=initial_engine(key.name, gateway),
         keys=keys_in_force(parsed),
         override=override_of(parsed, now=now),
@@ -104,7 +105,7 @@ def initial_engine(service: str, gateway: Object) -> EngineInterface | None:
     order = [variable["name"] for variable in variables]
     if names.ENV_ENGINE_FILE not in order:
         return None
-    engine = _running_engine(_own_settings(service, gateway), {})
+    engine = _running_engine(_own_settings(service, gateway))
     # Variables in another order would make another Pod template.
     ordered = {name: engine.variables[name] for name in order if name in engine.variables}
     return replace(engine, variables=ordered)
@@ -140,8 +141,8 @@ def _scaling(given: Mapping[str, Any], scaled_object: Object) -> Scaling:
     changes: Object = {"schedules": list(_schedules(scaling, scaled_object))}
     if given.get("metric", ScalingMetric.QUEUE_DEPTH) not in (ScalingMetric.QUEUE_DEPTH, ScalingMetric.LOAD):
         # The target is meant for the refused metric.
-        first, *_ = (scaled_object.get("spec") or {}).get("triggers") or [{}]
-        target = (first.get("metadata") or {}).get(names.SCALER_METADATA_TARGET_VALUE)
+        first, *_ = trigger_metadata(scaled_object) or [{}]
+        target = first.get(names.SCALER_METADATA_TARGET_VALUE)
         changes["target"] = int(target or Scaling().target)
     return scaling.model_copy(update=changes)
 
@@ -169,7 +170,7 @@ def _own_settings(service: str, template: Object) -> Object:
     return {**document_settings(env), "models": unescaped} if env else {}
 
 
-def _running_engine(settings: Object, backend: Object) -> EngineInterface:
+def _running_engine(settings: Object) -> EngineInterface:
     def value(variable: str) -> str:
         (field,) = document_settings({variable: ""})
         return str(settings.get(field, ""))

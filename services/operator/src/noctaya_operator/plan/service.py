@@ -194,9 +194,6 @@ def plan_service(
         raise PlanError(StepReason.SCALED_OBJECT, message)
     devices = plan_devices(service, runtime)
     check_strategy(service, runtime)
-    _not_blank("gateway", defaults.images.gateway, StepReason.GATEWAY_CONFIG)
-    if defaults.gateways > 1:
-        _not_blank("aggregate scaler", defaults.images.aggregate_scaler, StepReason.GATEWAY_CONFIG)
     if problems := key_problems(service):
         raise PlanError(StepReason.GATEWAY_CONFIG, problems)
     _check_variants(service, defaults.images.gateway)
@@ -214,10 +211,6 @@ def plan_service(
     else:
         check_token(service, source)
     cache = plan_cache(service, read_only=storage.read_only)
-    if prewarm is not None:
-        _not_blank("prewarm", defaults.images.prewarm, StepReason.PREWARM)
-        if prewarm.staged:
-            _not_blank("oras", defaults.images.oras, StepReason.PREWARM)
     grace = serving.drain.grace if serving.drain else 0
     try:
         layers = engine_layers(service, runtime, drain_grace=grace, allow=defaults.pod_templates.allow)
@@ -296,8 +289,3 @@ def _check_standby(service: LLMService, runtime: InferenceRuntime) -> None:
     problems = standby_problems(service, runtime, local=False)[:MAX_PROBLEMS]
     if message := ". ".join(f"{owners[each.of_runtime]}{each.field}: {each.message}" for each in problems):
         raise PlanError(StepReason.STANDBY, message)
-
-
-def _not_blank(name: str, image: str, reason: StepReason) -> None:
-    if not image.strip():
-        raise PlanError(reason, f"the operator was started with a blank {name} image")

@@ -12,7 +12,6 @@ from noctaya_api.v1alpha1.llmservice_delivery import InlineSource
 from noctaya_core.engine._model_files import model_file
 
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.kube.pods import template_of
 from noctaya_operator.plan.adapter_record import Base, Batch
 from noctaya_operator.plan.adapters import directory_of
 from noctaya_operator.plan.service import ServicePlan
@@ -24,10 +23,9 @@ from noctaya_operator.render.adapters import (
     source_mounts,
     with_one_volume_per_claim,
 )
-from noctaya_operator.render.backend import beside_the_weights, on_node
-from noctaya_operator.render.common_metadata import with_common_metadata
+from noctaya_operator.render.backend import beside_the_weights
 from noctaya_operator.render.metadata import backend_selector, manifest
-from noctaya_operator.render.order import customized
+from noctaya_operator.render.order import customized_job
 from noctaya_operator.render.pod_parts import CACHE_VOLUME, cache_volume, env_list, volume_mount
 from noctaya_operator.render.prewarm import job_template, pod_at_cache, with_reserve
 
@@ -72,11 +70,7 @@ def render_adapter_job(plan: ServicePlan, base: Base, batch: Batch) -> Object:
             "template": job_template(plan, with_reserve(with_one_volume_per_claim(pod), plan)),
         },
     )
-    job = customized(job, plan.defaults, plan.pod_templates)
-    if plan.node:
-        # A template's affinity must not lead it to another node's empty directory.
-        template_of(job)["spec"]["affinity"] = on_node(plan.node)
-    return with_common_metadata(job, plan.service.spec.common_metadata)
+    return customized_job(job, plan, node=plan.node)
 
 
 def _order(base: Base, batch: Batch, location: Location | None) -> AdapterOrder:

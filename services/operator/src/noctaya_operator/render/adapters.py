@@ -20,8 +20,8 @@ from noctaya_operator.render import security
 from noctaya_operator.render.agent_containers import reaches_hub
 from noctaya_operator.render.metadata import backend_selector, manifest
 from noctaya_operator.render.pod_parts import (
-    AGENT,
     CACHE_VOLUME,
+    agent_container,
     env_list,
     non_empty,
     own_resources,
@@ -104,15 +104,8 @@ def checks_on_any_node(job: Object) -> bool:
 
 def adapter_agent(plan: ServicePlan, args: Iterable[str], mounts: Iterable[Mount]) -> Object:
     """Render a container that runs the agent's `adapters`."""
-    return {
-        "name": names.CONTAINER_PREWARM,
-        "image": plan.defaults.images.prewarm,
-        "command": [AGENT],
-        "args": ["adapters", *args],
-        "resources": own_resources("transfer"),
-        "securityContext": security.RESTRICTED_CONTAINER,
-        "volumeMounts": [mount for _, mount in mounts],
-    }
+    container = agent_container(plan, names.CONTAINER_PREWARM, ["adapters", *args], own_resources("transfer"))
+    return container | {"volumeMounts": [mount for _, mount in mounts]}
 
 
 def download_env(plan: ServicePlan) -> list[Object]:

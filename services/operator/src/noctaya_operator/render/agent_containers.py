@@ -29,6 +29,7 @@ from noctaya_operator.render.pod_parts import (
     AGENT,
     CACHE_VOLUME,
     MODEL_SECRET,
+    agent_container,
     container_port,
     env_list,
     own_resources,
@@ -183,13 +184,8 @@ def _room(plan: ServicePlan) -> str:
 
 def _login(plan: ServicePlan) -> Object:
     config, source = f"{names.REGISTRY_AUTH_DIR}/{CONFIG}", plan.source.canonical_uri
-    return {
-        "name": names.CONTAINER_REGISTRY_AUTH,
-        "image": plan.defaults.images.prewarm,
-        "command": [AGENT],
-        "args": ["registry-auth", "--config", config, "--source", source, "--output", LOGIN_FILE],
-        "resources": own_resources("helper"),
-        "securityContext": security.RESTRICTED_CONTAINER,
+    args = ["registry-auth", "--config", config, "--source", source, "--output", LOGIN_FILE]
+    return agent_container(plan, names.CONTAINER_REGISTRY_AUTH, args, own_resources("helper")) | {
         "volumeMounts": [
             volume_mount(REGISTRY_AUTH, names.REGISTRY_AUTH_DIR),
             {"name": REGISTRY_LOGIN, "mountPath": names.REGISTRY_LOGIN_DIR},
@@ -198,17 +194,12 @@ def _login(plan: ServicePlan) -> Object:
 
 
 def _follow(plan: ServicePlan) -> Object:
-    return {
-        "name": names.CONTAINER_PULL_PROGRESS,
-        "image": plan.defaults.images.prewarm,
+    args = ["follow-pull", "--layout", names.STAGING_MOUNT, "--manifest", MANIFEST]
+    return agent_container(plan, names.CONTAINER_PULL_PROGRESS, args, own_resources("helper")) | {
         # Beside all that comes after it, and stopped when the agent is done.
         "restartPolicy": "Always",
-        "command": [AGENT],
-        "args": ["follow-pull", "--layout", names.STAGING_MOUNT, "--manifest", MANIFEST],
         "env": [{"name": names.ENV_PREWARM_LISTEN_ADDR, "value": f":{names.PULL_PROGRESS_PORT}"}],
         "ports": [container_port("pull", names.PULL_PROGRESS_PORT)],
-        "resources": own_resources("helper"),
-        "securityContext": security.RESTRICTED_CONTAINER,
         "volumeMounts": [volume_mount(STAGING, names.STAGING_MOUNT)],
     }
 
@@ -216,14 +207,8 @@ def _follow(plan: ServicePlan) -> Object:
 def _check(plan: ServicePlan, secret: str) -> Object:
     args = ["check-manifest", "--source", plan.source.canonical_uri, "--layout", names.STAGING_MOUNT]
     args += ["--output", MANIFEST, "--room", _room(plan), *_registry_args(plan, secret)]
-    return {
-        "name": names.CONTAINER_FETCH_OCI_MANIFEST,
-        "image": plan.defaults.images.prewarm,
-        "command": [AGENT],
-        "args": args,
+    return agent_container(plan, names.CONTAINER_FETCH_OCI_MANIFEST, args, own_resources("helper")) | {
         **({"env": [{"name": names.ENV_PREWARM_CA_FILE, "value": CA_FILE}]} if secret else {}),
-        "resources": own_resources("helper"),
-        "securityContext": security.RESTRICTED_CONTAINER,
         "volumeMounts": _registry_mounts(secret),
     }
 

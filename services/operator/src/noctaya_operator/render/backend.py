@@ -11,7 +11,7 @@ the hook runs in the engine's container, and has only what its image has.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import Final
 
@@ -33,13 +33,12 @@ from noctaya_operator.plan.prewarm import Prewarm, Way, mentions
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
 from noctaya_operator.render.adapters import with_adapters
-from noctaya_operator.render.engine_files import file_annotations, files_volume
 from noctaya_operator.render.engine_trust import with_hub_trust
 from noctaya_operator.render.metadata import backend_selector, manifest, service_port
 from noctaya_operator.render.pod_parts import (
-    AGENT,
     CACHE_VOLUME,
     MODEL_SECRET,
+    agent_container,
     cache_volume,
     compile_cache_mount,
     container_port,
@@ -84,6 +83,7 @@ done
 other still sends. Whole tables at once: a busy replica has thousands of lines, which shells read slowly. One
 that changes meanwhile may lack an entry, so that it is read twice. Who can't read it waits all the time."""
 _INTERRUPT: Final = "[ $left -eq 0 ] || kill -INT 1 || :\n"
+_FILES_VOLUME: Final = "noctaya-files"
 
 
 def render_backend(plan: ServicePlan) -> Object:
@@ -92,7 +92,7 @@ def render_backend(plan: ServicePlan) -> Object:
     labels = {**selector, names.LABEL_RUNTIME: plan.runtime.name}
     claimed = {names.ANNOTATION_ACCELERATOR: plan.device_claim.device_class} if plan.device_claim else {}
     launched = {names.ANNOTATION_ADAPTERS: plan.launch_id} if plan.launch_id else {}
-    files = file_annotations(plan.service.spec.runtime.files)
+    files = _file_annotations(plan.service.spec.runtime.files)
     metadata = non_empty(labels=labels, annotations=queue_annotations(plan) | claimed | launched | files)
     if standby is not None:
         metadata["labels"], pod = labels | STANDBY_LABELS, supervised_pod(pod, plan, standby)
@@ -289,12 +289,36 @@ def _volumes(plan: ServicePlan) -> Iterator[tuple[Object, Object]]:
     for name, path in HOST_MOUNTS[plan.runtime.spec.vendor].items():
         yield {"name": name, "hostPath": {"path": path}}, volume_mount(name, path)
     if files := plan.service.spec.runtime.files:
-        yield files_volume(files)
+        yield _files_volume(files)
     if plan.serving.token_secret:
         secret = {"secretName": plan.serving.token_secret, "defaultMode": security.GUEST_SECRET_MODE}
         yield {"name": MODEL_SECRET, "secret": secret}, volume_mount(MODEL_SECRET, names.MODEL_SECRET_DIR)
     if (cache := plan.cache) is not None:
         yield cache_volume(cache), volume_mount(CACHE_VOLUME, names.CACHE_MOUNT, read_only=cache.read_only)
+
+
+def _file_annotations(files: Mapping[str, str]) -> dict[str, str]:
+    """Make the annotations that hold the texts of `runtime.files`, which the kubelet writes to a volume.
+
+    So a replica always has the files of its own revision, and no other object has to be kept or deleted.
+    """
+    return {key: files[name] for name, key in _annotation_keys(files).items()}
+
+
+def _files_volume(files: Mapping[str, str]) -> tuple[Object, Object]:
+    """Make the volume that shows those annotations as files, and its mount."""
+    items = [
+        {"path": name, "fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.annotations['{key}']"}}
+        for name, key in _annotation_keys(files).items()
+    ]
+    return {"name": _FILES_VOLUME, "downwardAPI": {"items": items}}, volume_mount(
+        _FILES_VOLUME, names.ENGINE_FILES_DIR
+    )
+
+
+def _annotation_keys(files: Mapping[str, str]) -> dict[str, str]:
+    # Not every name of a file is valid in a key.
+    return {name: f"{names.ANNOTATION_FILE_PREFIX}{index}" for index, name in enumerate(sorted(files))}
 
 
 def _wait_for_prewarm(plan: ServicePlan, prewarm: Prewarm) -> Object:
@@ -305,12 +329,7 @@ def _wait_for_prewarm(plan: ServicePlan, prewarm: Prewarm) -> Object:
         args += ["--source", plan.source.canonical_uri]
     if not prewarm.per_replica:  # there the download beside it has the time limit
         args += ["--timeout", WAIT_TIMEOUT]
-    return {
-        "name": names.CONTAINER_WAIT_FOR_PREWARM,
-        "image": plan.defaults.images.prewarm,
-        "command": [AGENT],
-        "args": args,
-        "resources": own_resources("helper"),
+    return agent_container(plan, names.CONTAINER_WAIT_FOR_PREWARM, args, own_resources("helper")) | {
         "securityContext": security.OUR_USER | security.RESTRICTED_CONTAINER,
         "volumeMounts": [volume_mount(CACHE_VOLUME, names.CACHE_MOUNT)],
     }

@@ -69,7 +69,7 @@ def render_files(
     before = json.loads((former or {}).get(shards.DOCUMENT) or "{}")
     kept = [ENGINE_KEY_FIELD] if revoke_former else [CLIENT_KEYS_FIELD, ENGINE_KEY_FIELD]
     document |= {name: before[name] for name in kept if name in before}
-    return _files(document, key_files(plan), notices)
+    return _files(document, key_files(plan.endpoint), notices)
 
 
 def render_remote_files(
@@ -87,7 +87,7 @@ def render_remote_files(
     """
     spec, remote = gateway.spec, gateway.spec.remote_models[name]
     endpoint = Endpoint(authentication=spec.authentication, cors=spec.cors, engine_key_ref=remote.key_ref)
-    keys = _key_files(endpoint)
+    keys = key_files(endpoint)
     if remote.ca_ref is not None:
         keys[names.ENV_REMOTE_CA_FILE] = f"{remote.ca_ref.name}/{remote.ca_ref.key}"
     document = remote_document(
@@ -155,7 +155,7 @@ def _document(plan: FrontendPlan, gateway: LLMGateway, addresses: Iterable[str])
     }
     settings.pop(names.ENV_PREDECESSOR_DRAIN, None)
     settings.pop(names.ENV_MODEL_DESCRIPTION, None)
-    settings |= _key_paths(key_files(plan))
+    settings |= _key_paths(key_files(plan.endpoint))
     return {name: value for name, value in (document | document_settings(settings)).items() if value}
 
 
@@ -169,16 +169,12 @@ def _aliases_naming(service: str, gateway: LLMGateway) -> Targets:
     return parse_aliases(own).targets
 
 
-def key_files(plan: FrontendPlan) -> dict[str, str]:
-    """The keys of Secrets, as SECRET/KEY, by the variables that name their files."""
-    return _key_files(plan.endpoint)
-
-
 def _key_paths(keys: Mapping[str, str]) -> dict[str, str]:
     return {variable: f"{names.SERVICE_KEYS_DIR}/{key}" for variable, key in keys.items()}
 
 
-def _key_files(endpoint: Endpoint) -> dict[str, str]:
+def key_files(endpoint: Endpoint) -> dict[str, str]:
+    """The keys of Secrets, as SECRET/KEY, by the variables that name their files."""
     clients = endpoint.authentication
     references = {
         names.ENV_CLIENT_API_KEY_FILE: clients.secret_ref if clients else None,

@@ -60,7 +60,7 @@ def frontend_of(plan: FrontendPlan) -> Frontend:
         labels={**selector, names.LABEL_LLMSERVICE: plan.names.service},
         gateway_selector=selector,
         scaler_selector=workload_labels(plan.names.scaler, names.LABEL_SCALER, plan.names.service),
-        replicas=plan.defaults.gateways,
+        replicas=plan.defaults.gateway_replicas,
         aggregated=plan.aggregated,
         operations_port=plan.defaults.gateway_operations_port,
     )

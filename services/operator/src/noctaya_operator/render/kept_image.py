@@ -24,9 +24,15 @@ from noctaya_operator.render import security
 from noctaya_operator.render.backend import placement
 from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.image_holder import install_and_run
-from noctaya_operator.render.limits import within_limits
 from noctaya_operator.render.metadata import backend_selector, manifest, workload_labels
-from noctaya_operator.render.pod_parts import non_empty, own_resources, secret_volume, volume_mount
+from noctaya_operator.render.pod_parts import (
+    non_empty,
+    own_resources,
+    secret_volume,
+    volume_mount,
+    without_mesh,
+)
+from noctaya_operator.render.pod_templates import within_limits
 from noctaya_operator.render.prewarm import ACCELERATOR_LABELS
 
 _NAME: Final = "noctaya-image"
@@ -57,7 +63,7 @@ def render_daemon_set(plan: ServicePlan) -> Object:
     spec = {
         "selector": {"matchLabels": labels},
         "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": "25%"}},
-        "template": {"metadata": _without_mesh(labels), "spec": pod},
+        "template": {"metadata": without_mesh(labels, {}), "spec": pod},
     }
     ref = daemon_set_ref(plan.runtime.name, plan.defaults)
     rendered = manifest(ref, labels={**labels, names.LABEL_MANAGED_BY: names.MANAGED_BY}, spec=spec)
@@ -70,7 +76,7 @@ def render_pull_job(plan: ServicePlan, node: str) -> Object:
     pod = _pod(plan, exits=True) | {"nodeName": node, "restartPolicy": "Never"}
     # The account may bring the pull Secret.
     pod |= non_empty(serviceAccountName=_engine(plan)["spec"].get("serviceAccountName"))
-    template = {"metadata": _without_mesh({names.LABEL_NAME: ref.key.name}), "spec": pod}
+    template = {"metadata": without_mesh({names.LABEL_NAME: ref.key.name}, {}), "spec": pod}
     spec = {"backoffLimit": 0, "activeDeadlineSeconds": PULL_DEADLINE, "template": template}
     rendered = manifest(ref, labels=backend_selector(plan), spec=spec)
     rendered = within_limits(rendered, plan.pod_templates.bounds)
@@ -95,13 +101,6 @@ def render_pull_ahead(plan: ServicePlan, node: str, *, secret: str, attempt: str
     purpose = data_hash(pod=json.dumps(pod | {"nodeName": None}, sort_keys=True), attempt=attempt)
     job["metadata"].setdefault("annotations", {})[names.ANNOTATION_CREATE_ONCE_HASH] = purpose
     return job
-
-
-def _without_mesh(labels: Object) -> Object:
-    return {
-        "labels": {**labels, "sidecar.istio.io/inject": "false"},
-        "annotations": {"linkerd.io/inject": "disabled"},
-    }
 
 
 def _engine(plan: ServicePlan) -> Object:

@@ -10,6 +10,7 @@ from noctaya_api.conditions import StepReason
 
 from noctaya_operator.defaults import Defaults, PodTemplates
 from noctaya_operator.kube.objects import Object, labels_of
+from noctaya_operator.kube.pods import template_of
 from noctaya_operator.kube.resources import CLAIM_TEMPLATES
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.autoscaling import Autoscaling, usual_autoscaling
@@ -19,6 +20,7 @@ from noctaya_operator.render.adapters import render_adapter_record
 from noctaya_operator.render.autoscaling import render_scaled_object
 from noctaya_operator.render.backend import (
     off_node,
+    on_node,
     render_backend,
     render_backend_pods_service,
     render_backend_service,
@@ -169,3 +171,12 @@ def _labelled(deployment: Object, labels: Mapping[str, str]) -> Object:
 def customized(obj: Object, defaults: Defaults, templates: PodTemplates) -> Object:
     """The object with the cluster's choice of users, and with its Pod templates."""
     return with_pod_templates(with_platform_users(obj) if defaults.platform_users else obj, templates)
+
+
+def customized_job(job: Object, plan: ServicePlan, *, node: str | None = None) -> Object:
+    """The same for a Job outside `render_all`, with `spec.commonMetadata`. `node` has its cache."""
+    job = customized(job, plan.defaults, plan.pod_templates)
+    if node:
+        # A template's affinity must not lead it to another node's empty directory.
+        template_of(job)["spec"]["affinity"] = on_node(node)
+    return with_common_metadata(job, plan.service.spec.common_metadata)

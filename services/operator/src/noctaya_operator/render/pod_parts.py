@@ -10,7 +10,8 @@ from noctaya_api.v1alpha1 import LLMGateway, LLMService
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.plan.cache import READ_WRITE_ONCE, Cache
-from noctaya_operator.render.security import SECRET_MODE
+from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.render.security import RESTRICTED_CONTAINER, SECRET_MODE
 
 AGENT: Final = "noctaya-prewarm"
 _RESOURCES: Final = {
@@ -41,6 +42,26 @@ def has_own_resources(container: Object) -> bool:
     return (
         tuple({name: each.get(name) for name in ("cpu", "memory")} for each in stated) in _RESOURCES.values()
     )
+
+
+def agent_container(plan: FrontendPlan, name: str, args: list[str], resources: Object) -> Object:
+    """Render a container that runs the prewarm agent with these arguments."""
+    return {
+        "name": name,
+        "image": plan.defaults.images.prewarm,
+        "command": [AGENT],
+        "args": args,
+        "resources": resources,
+        "securityContext": RESTRICTED_CONTAINER,
+    }
+
+
+def without_mesh(labels: Object, annotations: Object) -> Object:
+    """Render the metadata of a Pod that gets no proxy of a service mesh."""
+    return {
+        "labels": {**labels, "sidecar.istio.io/inject": "false"},
+        "annotations": {**annotations, "linkerd.io/inject": "disabled"},
+    }
 
 
 def non_empty(**fields: Any) -> Object:

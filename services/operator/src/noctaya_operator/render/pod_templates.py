@@ -1,11 +1,14 @@
-"""Merges Pod templates into rendered Deployments and Jobs."""
+"""Merges Pod templates into rendered Deployments and Jobs, and fits them to a namespace's LimitRanges."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from copy import deepcopy
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_api.quantity import parse_quantity
+from noctaya_core.cluster.limit_ranges import Bounds
 from noctaya_core.pod_template.engine import Layer
 from noctaya_core.pod_template.merge import container_of, merge_templates
 from noctaya_core.pod_template.refusals import OWN_INIT_CONTAINERS
@@ -13,12 +16,12 @@ from noctaya_core.pod_template.shape import PATCH
 
 from noctaya_operator.defaults import PodTemplates
 from noctaya_operator.kube.objects import Object, annotations_of
-from noctaya_operator.kube.pods import devices_of
+from noctaya_operator.kube.pods import containers_of, devices_of
 from noctaya_operator.plan.prewarm import has_download, only_resolves
 from noctaya_operator.render.adapters import checks_on_any_node, fetches_adapters
 from noctaya_operator.render.agent_containers import reaches_hub
 from noctaya_operator.render.backend import REPLACE
-from noctaya_operator.render.limits import within_limits
+from noctaya_operator.render.pod_parts import has_own_resources
 from noctaya_operator.render.registry_network import with_registry_network
 
 _INHERITED: Final = (
@@ -45,6 +48,23 @@ def with_pod_templates(obj: Object, templates: PodTemplates) -> Object:
     if "template" not in obj.get("spec", ()):
         return obj
     return within_limits(with_registry_network(_with_layers(obj, templates)), templates.bounds)
+
+
+def within_limits(workload: Object, all_bounds: Sequence[Bounds]) -> Object:
+    """Fit a Deployment or a Job. Amounts that a user chose stay, and admission judges them."""
+    if not all_bounds:
+        return workload
+    fitted = deepcopy(workload)
+    pod = fitted["spec"]["template"]["spec"]
+    for container in filter(has_own_resources, containers_of(pod)):
+        requests, limits = container["resources"]["requests"], container["resources"]["limits"]
+        for bounds in all_bounds:
+            name = bounds.resource
+            request, limit = parse_quantity(requests[name]), parse_quantity(limits[name])
+            # A refusal names the rule, while a container that is killed for its memory would not.
+            if name != "memory" or request <= bounds.most:
+                requests[name], limits[name] = map(bounds.text, bounds.nearest(request, limit))
+    return fitted
 
 
 def _with_layers(obj: Object, templates: PodTemplates) -> Object:

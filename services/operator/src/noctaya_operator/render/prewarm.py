@@ -27,19 +27,9 @@ from noctaya_operator.render.agent_containers import (
     secret_volumes,
     staging_volume,
 )
-from noctaya_operator.render.backend import (
-    beside_the_weights,
-    on_node,
-    placement,
-    queue_annotations,
-)
+from noctaya_operator.render.backend import beside_the_weights, on_node, placement, queue_annotations
 from noctaya_operator.render.metadata import backend_selector, manifest, workload_labels
-from noctaya_operator.render.pod_parts import (
-    AGENT,
-    cache_volume,
-    env_list,
-    non_empty,
-)
+from noctaya_operator.render.pod_parts import agent_container, cache_volume, env_list, non_empty, without_mesh
 
 BACKOFF_LIMIT: Final = 4
 DEADLINE_MARGIN: Final = 600
@@ -140,13 +130,17 @@ def job_template(plan: ServicePlan, pod: Object) -> Object:
     # All Jobs that reach the source have the same labels, by which network policies select them.
     usual = plan.names.spare_job if plan.names.jobs_swapped else plan.names.prewarm_job
     labels = workload_labels(usual, names.LABEL_LLMSERVICE, plan.names.service)
+    # A mesh's proxy would start after the init containers that download, and keep the Job from ending.
+    return {"metadata": without_mesh(labels, queue_annotations(plan)), "spec": pod}
+
+
+def job_pod(plan: ServicePlan, security_context: Object, *, restarts: bool) -> Object:
+    """Begin the Pod of a Job that has the runtime's placement."""
     return {
-        # A mesh's proxy would start after the init containers that download, and keep the Job from ending.
-        "metadata": {
-            "labels": {**labels, "sidecar.istio.io/inject": "false"},
-            "annotations": {**queue_annotations(plan), "linkerd.io/inject": "disabled"},
-        },
-        "spec": pod,
+        "restartPolicy": "OnFailure" if restarts else "Never",
+        **security.NOTHING_INJECTED,
+        "securityContext": security_context,
+        **placement(plan),
     }
 
 
@@ -165,12 +159,7 @@ def weights_hash(plan: ServicePlan, prewarm: Prewarm) -> str:
 
 def _resolving_pod(plan: ServicePlan, prewarm: Prewarm) -> Object:
     """Render a Pod for any ordinary node. If it tolerated the engine's nodes, Karpenter might rent one."""
-    pod: Object = {
-        "restartPolicy": "Never" if prewarm.staged else "OnFailure",
-        **security.NOTHING_INJECTED,
-        "securityContext": security.restricted_pod(),
-        **placement(plan),
-    }
+    pod = job_pod(plan, security.restricted_pod(), restarts=not prewarm.staged)
     pod.pop("nodeSelector", None)
     pod.pop("tolerations", None)
     return pod | non_empty(
@@ -183,12 +172,7 @@ def _resolving_pod(plan: ServicePlan, prewarm: Prewarm) -> Object:
 def pod_at_cache(plan: ServicePlan) -> Object:
     """Render the user and the placement of a Pod that writes to the cache."""
     engine, on_host = plan.runtime.spec.pod_security, plan.cache is not None and plan.cache.host_path
-    pod: Object = {
-        "restartPolicy": "OnFailure",
-        **security.NOTHING_INJECTED,
-        "securityContext": security.ROOT_POD if on_host else security.writing_pod(engine),
-        **placement(plan),
-    }
+    pod = job_pod(plan, security.ROOT_POD if on_host else security.writing_pod(engine), restarts=True)
     if tolerations := device_tolerations(plan.runtime):
         pod["tolerations"] = [*pod.get("tolerations", ()), *tolerations]
     if plan.cache is not None and plan.cache.one_node:
@@ -224,8 +208,10 @@ def with_reserve(pod: Object, plan: ServicePlan) -> Object:
     compute, devices = _split_devices(site.reserve)
     (container,) = pod["containers"]
     resources = {field: amounts | devices.get(field, {}) for field, amounts in container["resources"].items()}
+    # It ends at once. A Pod asks for as much as its largest init container does.
+    reserve = agent_container(plan, names.CONTAINER_RESERVE, ["--version"], compute)
     return pod | {
-        "initContainers": [_reserve(plan, compute), *pod.get("initContainers", ())],
+        "initContainers": [reserve, *pod.get("initContainers", ())],
         "containers": [container | {"resources": resources}],
     }
 
@@ -255,18 +241,6 @@ def _recorded(site: DownloadSite) -> str:
 def _on_instance_types(types: tuple[str, ...]) -> Object:
     term = {"matchExpressions": [{"key": INSTANCE_TYPE, "operator": "In", "values": list(types)}]}
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
-
-
-def _reserve(plan: ServicePlan, resources: Object) -> Object:
-    """Render a container that ends at once. A Pod asks for as much as its largest init container does."""
-    return {
-        "name": names.CONTAINER_RESERVE,
-        "image": plan.defaults.images.prewarm,
-        "command": [AGENT],
-        "args": ["--version"],
-        "resources": resources,
-        "securityContext": security.RESTRICTED_CONTAINER,
-    }
 
 
 def _near_accelerators(plan: ServicePlan) -> Object:

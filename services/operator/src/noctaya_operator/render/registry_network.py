@@ -14,7 +14,7 @@ from typing import Final
 from noctaya_api import names
 
 from noctaya_operator.kube.objects import Object
-from noctaya_operator.kube.pods import template_of
+from noctaya_operator.kube.pods import containers_of, template_of
 from noctaya_operator.plan.prewarm import mentions
 from noctaya_operator.render.agent_containers import PROXY_ENV
 from noctaya_operator.render.pod_parts import env_list
@@ -130,4 +130,4 @@ def _has(container: Object, field: str, entry: Object) -> bool:
 
 
 def _containers(pod: Object) -> dict[str, Object]:
-    return {each["name"]: each for kind in ("initContainers", "containers") for each in pod.get(kind) or ()}
+    return {each["name"]: each for each in containers_of(pod)}

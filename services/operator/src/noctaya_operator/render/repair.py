@@ -15,13 +15,12 @@ from noctaya_operator.plan.accelerators import device_tolerations
 from noctaya_operator.plan.cache import Cache
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
-from noctaya_operator.render.backend import on_node, placement, render_backend
-from noctaya_operator.render.common_metadata import with_common_metadata
+from noctaya_operator.render.backend import render_backend
 from noctaya_operator.render.metadata import backend_selector, manifest
-from noctaya_operator.render.order import customized
+from noctaya_operator.render.order import customized_job
 from noctaya_operator.render.pod_parts import (
-    AGENT,
     CACHE_VOLUME,
+    agent_container,
     cache_volume,
     compile_cache_mount,
     non_empty,
@@ -29,7 +28,7 @@ from noctaya_operator.render.pod_parts import (
     volume_mount,
 )
 from noctaya_operator.render.pod_templates import with_pod_templates
-from noctaya_operator.render.prewarm import job_template
+from noctaya_operator.render.prewarm import job_pod, job_template
 
 DEADLINE: Final = 3600
 """Seconds for reading all weights once."""
@@ -38,23 +37,10 @@ DEADLINE: Final = 3600
 def render_repair_job(plan: ServicePlan, args: Sequence[str], repair: RepairStatus) -> Object:
     """Render the Job that runs the agent's `check` with these arguments."""
     assert plan.cache is not None
-    container = {
-        "name": names.CONTAINER_PREWARM,
-        "image": plan.defaults.images.prewarm,
-        "command": [AGENT],
-        "args": ["check", *args],
-        "resources": own_resources("transfer"),
-        "securityContext": security.RESTRICTED_CONTAINER,
-        "volumeMounts": [volume_mount(CACHE_VOLUME, names.CACHE_MOUNT, read_only=False)],
-    }
-    pod: Object = {
-        "restartPolicy": "Never",
-        **security.NOTHING_INJECTED,
-        "securityContext": _as_the_engine(plan),
-        **placement(plan),
-        "containers": [container],
-        "volumes": [cache_volume(plan.cache)],
-    }
+    container = agent_container(plan, names.CONTAINER_PREWARM, ["check", *args], own_resources("transfer"))
+    container["volumeMounts"] = [volume_mount(CACHE_VOLUME, names.CACHE_MOUNT, read_only=False)]
+    pod = job_pod(plan, _as_the_engine(plan), restarts=False)
+    pod |= {"containers": [container], "volumes": [cache_volume(plan.cache)]}
     pod |= non_empty(tolerations=[*pod.get("tolerations", ()), *device_tolerations(plan.runtime)])
     job = manifest(
         plan.names.repair_job,
@@ -62,11 +48,8 @@ def render_repair_job(plan: ServicePlan, args: Sequence[str], repair: RepairStat
         annotations={names.ANNOTATION_REPAIR: repair.since},
         spec={"backoffLimit": 0, "activeDeadlineSeconds": DEADLINE, "template": job_template(plan, pod)},
     )
-    job = customized(job, plan.defaults, plan.pod_templates)
-    if repair.node and (plan.cache.one_node or plan.cache.host_path):
-        # A template's affinity must not lead it to another node's empty directory.
-        template_of(job)["spec"]["affinity"] = on_node(repair.node)
-    return with_common_metadata(job, plan.service.spec.common_metadata)
+    is_local = plan.cache.one_node or plan.cache.host_path
+    return customized_job(job, plan, node=repair.node if is_local else None)
 
 
 def kernel_directory(plan: ServicePlan, cache: Cache) -> str:

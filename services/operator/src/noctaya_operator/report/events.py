@@ -29,7 +29,7 @@ from noctaya_api.v1alpha1.llmservice_status import (
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_api.v1alpha1.llmservice_variants import VariantState
 
-from noctaya_operator.cluster.conditions import failure_of, open_failure
+from noctaya_operator.cluster.conditions import failure_of, find_condition, open_failure
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.judge.activation_record import finished_activations
 
@@ -183,8 +183,8 @@ def begins_to_give(old: LLMServiceStatus, new: LLMServiceStatus) -> bool:
 
 
 def _invalid(status: LLMServiceStatus) -> str | None:
-    found = (condition for condition in status.conditions if condition.type == ConditionType.KEPT)
-    return next((condition.message for condition in found if condition.reason == KeepReason.INVALID), None)
+    kept = find_condition(status.conditions, ConditionType.KEPT)
+    return kept.message if kept and kept.reason == KeepReason.INVALID else None
 
 
 def _timeline(record: ActivationRecord) -> str:

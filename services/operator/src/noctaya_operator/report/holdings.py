@@ -66,7 +66,7 @@ def share_seen(facts: FrontendFacts, status: LLMServiceStatus) -> float | None:
 
 def replica_size(facts: FrontendFacts, share: float | None) -> float:
     """The accelerators that the service's next replica is expected to hold."""
-    plan, template = facts.plan, _template(facts)
+    plan, template = facts.plan, template_of(facts.deployment)
     if isinstance(plan, ServicePlan) and plan.device_claim:
         return plan.device_claim.count * (share or _assumed_claim(facts)[1])
     devices = plan.devices if isinstance(plan, ServicePlan) else accelerator_limit(template)
@@ -81,7 +81,7 @@ def replica_size(facts: FrontendFacts, share: float | None) -> float:
 
 def always_on(facts: FrontendFacts, share: float | None) -> AlwaysOn:
     """The cost of never sleeping. An engine with standby needs the whole device while it is awake."""
-    plan, template = facts.plan, _template(facts)
+    plan, template = facts.plan, template_of(facts.deployment)
     if not template and not isinstance(plan, ServicePlan):
         return AlwaysOn(replicas=0)  # a service that was refused from the start can't be kept on
     standby = (
@@ -153,7 +153,3 @@ def _part(resource: str, node: Object | None, *, sliced: bool, neighbours: int) 
 
 def _count(devices: Mapping[str, str]) -> int:
     return sum(amount_of(resource, amount) for resource, amount in devices.items())
-
-
-def _template(facts: FrontendFacts) -> Object:
-    return template_of(facts.deployment)

@@ -13,7 +13,6 @@ from pydantic import ValidationError
 
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.judge.judgment import Judgment
-from noctaya_operator.judge.probe import Purpose
 from noctaya_operator.judge.start import time_to_answer
 from noctaya_operator.kube.objects import annotations_of, uid_of
 from noctaya_operator.kube.pods import active, ip_of, is_ready
@@ -22,12 +21,6 @@ from noctaya_operator.render import shards
 
 COMPARE_HOLD: Final = 2.0
 """Seconds for which the probe of a revision that has served may keep requests waiting."""
-_MODES: Final = {
-    Purpose.PROVE: Mode.PROVE,
-    Purpose.PROVE_OR_SERVE: Mode.PROVE_OR_SERVE,
-    Purpose.COMPARE: Mode.COMPARE,
-    Purpose.WATCH: Mode.WATCH,
-}
 
 
 def probe_notice(facts: FrontendFacts, judgment: Judgment) -> ProbeNotice | None:
@@ -43,13 +36,13 @@ def probe_notice(facts: FrontendFacts, judgment: Judgment) -> ProbeNotice | None
     if probe.purpose is None:
         return ProbeNotice(barred=barred) if barred else None
     pods = list(filter(active, probe.pods))
-    if probe.purpose is Purpose.COMPARE:
+    if probe.purpose is Mode.COMPARE:
         # The probe may kill its replica, so the others are spared.
         pods = pods[:1]
     port = facts.plan.runtime.spec.container.port.container_port
     return ProbeNotice(
         id=probe.question,
-        mode=_MODES[probe.purpose],
+        mode=probe.purpose,
         model=next(iter(facts.plan.serving.models), ""),
         task=facts.plan.service.spec.model.task,
         hold_seconds=_hold_seconds(facts, probe.purpose),
@@ -61,11 +54,11 @@ def probe_notice(facts: FrontendFacts, judgment: Judgment) -> ProbeNotice | None
     )
 
 
-def _hold_seconds(facts: Facts, purpose: Purpose) -> float:
+def _hold_seconds(facts: Facts, purpose: Mode) -> float:
     match purpose:
-        case Purpose.PROVE:
+        case Mode.PROVE:
             return time_to_answer(facts) + STALE_SECONDS  # the operator judges a silence before that
-        case Purpose.PROVE_OR_SERVE:
+        case Mode.PROVE_OR_SERVE:
             # No rollback will come for the requests that wait.
             return facts.plan.scaling.activation_timeout.seconds / 2
         case _:

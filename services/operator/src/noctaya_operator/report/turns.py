@@ -90,22 +90,23 @@ def _pod_notice(facts: FrontendFacts, orders: TurnOrders) -> TurnNotice | None:
         return node_notice(message, facts.now)
     # An admission long after the last client has left would rent a node in vain.
     if is_passing(wait) and not orders.deserted:
-        return TurnNotice(message=message, renewal=_renewal(facts.now))
+        return TurnNotice(message=message, renewal=renewal_at(facts.now))
     return TurnNotice(message=message, queued=False)
 
 
 def node_notice(message: str, now: datetime) -> TurnNotice:
     """Make the notice that stops the gateways' timeouts while a new node gets ready."""
-    return TurnNotice(message=message, node=True, renewal=_renewal(now))
+    return TurnNotice(message=message, node=True, renewal=renewal_at(now))
 
 
 def download_notice(now: datetime) -> TurnNotice:
     """Make the notice that stops the gateways' timeouts while the first replica downloads its weights."""
     message = "the weights of the model are being downloaded"
-    return TurnNotice(message=message, download=True, renewal=_renewal(now))
+    return TurnNotice(message=message, download=True, renewal=renewal_at(now))
 
 
-def _renewal(now: datetime) -> int:
+def renewal_at(now: datetime) -> int:
+    """Give the number that changes whenever a notice must be renewed."""
     return int(now.timestamp() // RENEW_SECONDS)
 
 

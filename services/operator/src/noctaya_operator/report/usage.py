@@ -35,7 +35,7 @@ from noctaya_operator.facts.usage import (
     write_due,
 )
 from noctaya_operator.judge.activation_record import finished_activations, gateway_times, group_overlapping
-from noctaya_operator.kube.objects import Object, condition_of, labels_of, metadata_of, time_of
+from noctaya_operator.kube.objects import Object, condition_of, created_at, labels_of, time_of
 from noctaya_operator.plan.autoscaling import last_active
 from noctaya_operator.report.holdings import always_on, holdings_of, replica_size, share_seen, waits
 
@@ -140,7 +140,7 @@ class _Stay(NamedTuple):
 
 def has_new_pods(facts: FrontendFacts, start: datetime) -> bool:
     """Whether a replica with a node was created after `start`."""
-    return any(_created(pod, start) > start for pod in placed(facts.pods))
+    return any(created_at(pod, start) > start for pod in placed(facts.pods))
 
 
 def unwatched_steps(
@@ -148,20 +148,20 @@ def unwatched_steps(
 ) -> Iterator[tuple[datetime, list[Holding]]]:
     """Each moment from `start` until now at which the holdings may have changed, with those from then on."""
     now, pods = facts.usage.now or facts.now, facts.engines
-    survivors = [pod for pod in pods if _created(pod, now) <= start]
+    survivors = [pod for pod in pods if created_at(pod, now) <= start]
     if any(names.LABEL_STANDBY in labels_of(pod) for pod in placed(survivors)):
         return  # nothing records when a resident went on standby
     was_starting = any(span.until is None and span.state is not SpanState.AWAKE for span in before.history)
     stays: list[_Stay] = []
     for pod in placed(pods):
-        scheduled = _since(pod, "PodScheduled") or _created(pod, now)
+        scheduled = _since(pod, "PodScheduled") or created_at(pod, now)
         # A Pod that was awake has a later time only if it failed a probe, and none if it stops.
         ready = _since(pod, "Ready") if was_starting or pod not in survivors else None
         for holding in holdings_of(pod, facts, status):
             starting = replace(holding, state=SpanState.STARTING)
             stays += _Stay(scheduled, ready or scheduled, starting), _Stay(ready or scheduled, now, holding)
     if not survivors:
-        first = min((_created(pod, now) for pod in pods), default=now)
+        first = min((created_at(pod, now) for pod in pods), default=now)
         stays += _of_gone_replicas(facts, before, start, first)
     elif any(span.until is None and span.node is None for span in before.history):
         scheduled = max(_since(pod, "PodScheduled") or now for pod in survivors)
@@ -218,10 +218,6 @@ def _cold_starts(facts: FrontendFacts, start: datetime) -> list[Sequence[ListedA
         for listed in group_overlapping(cold)
         if min((each.ready for each in listed if each.ready), default=start) > start
     ]
-
-
-def _created(pod: Object, default: datetime) -> datetime:
-    return time_of(metadata_of(pod).get("creationTimestamp")) or default
 
 
 def _since(pod: Object, kind: str) -> datetime | None:

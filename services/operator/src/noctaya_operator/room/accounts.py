@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final
 
 from noctaya_api import names
@@ -43,6 +45,7 @@ MAX_MESSAGE: Final = 300
 """Characters of a scheduler's message that go into a status."""
 
 
+@dataclass(frozen=True)
 class ClusterRoom:
     """The pools of nodes, shared GPUs, quotas and queues, and what each Pod uses or needs of them.
 
@@ -54,25 +57,19 @@ class ClusterRoom:
         queues: those of Volcano.
     """
 
-    def __init__(
-        self,
-        nodes: NodePools | None = None,
-        quotas: Mapping[str, Sequence[Quota]] | None = None,
-        requests: Mapping[Key, Request] | None = None,
-        accounts: Accounts | None = None,
-        queues: QueuePools | None = None,
-    ) -> None:
-        self.queues = queues or QueuePools()
-        self.accounts = accounts or Accounts()
-        self.nodes = nodes or NodePools(Candidates({}), {}, {})
-        self.quotas = quotas or {}
-        self.requests = requests or {}
-        pools = [quota.pools(quota.available) for found in self.quotas.values() for quota in found]
-        pools += filter(None, [dict(self.accounts.quotas), self.queues.capacity])
-        self.capacity: Mapping[Place, int] = self.nodes.capacity
+    nodes: NodePools = field(default_factory=lambda: NodePools(Candidates({}), {}, {}))
+    quotas: Mapping[str, Sequence[Quota]] = field(default_factory=dict)
+    requests: Mapping[Key, Request] = field(default_factory=dict)
+    accounts: Accounts = field(default_factory=Accounts)
+    queues: QueuePools = field(default_factory=QueuePools)
+
+    @cached_property
+    def capacity(self) -> Mapping[Place, int]:
         """How much of each pool there is for all our replicas together."""
-        if pools:
-            self.capacity = self.nodes.capacity | dict(item for each in pools for item in each.items())
+        pools = [quota.pools(quota.available) for found in self.quotas.values() for quota in found]
+        pools += [dict(self.accounts.quotas), self.queues.capacity]
+        others = dict(item for each in pools for item in each.items())
+        return self.nodes.capacity | others if others else self.nodes.capacity
 
     def uses(self, pod: Object) -> Mapping[Place, int]:
         """What a placed replica takes."""

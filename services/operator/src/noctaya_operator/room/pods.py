@@ -18,7 +18,7 @@ from noctaya_api.quantity import parse_quantity
 from noctaya_core.cluster.queues import VOLCANO
 
 from noctaya_operator.kube.objects import Object, annotations_of, labels_of, metadata_of
-from noctaya_operator.kube.pods import devices_of
+from noctaya_operator.kube.pods import containers_of, devices_of
 
 Amounts = Mapping[str, int]
 
@@ -102,7 +102,7 @@ def _of_container(container: Mapping[str, Any], field: str) -> Counter[str]:
 
 def scopes_of(spec: Mapping[str, Any]) -> tuple[str, ...]:
     """Which of the quota scopes Terminating, BestEffort and CrossNamespacePodAffinity a Pod is in."""
-    parts = (spec, *(spec.get("initContainers") or ()), *(spec.get("containers") or ()))
+    parts = (spec, *containers_of(spec))
     stated = (
         amounts_of((part.get("resources") or {}).get(field))
         for part in parts

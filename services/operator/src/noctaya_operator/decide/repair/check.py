@@ -7,7 +7,6 @@ never keeps a model down.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api import names
@@ -32,23 +31,6 @@ START_WITHIN: Final = 60.0
 _STEP: Final = StepReason.APPLY_PREWARM_JOB
 
 
-@dataclass(frozen=True, kw_only=True)
-class Findings:
-    """What the check has found. The defaults also describe a check that has failed."""
-
-    damaged: bool = False
-    patched: bool = False
-    set_aside: bool = False
-    """Whether the engine will download weights again, because its damaged ones were renamed."""
-    removed_kernels: bool = False
-
-    @property
-    def done(self) -> list[RepairStep]:
-        """The steps that the check has taken itself."""
-        steps = {RepairStep.WEIGHTS: self.set_aside, RepairStep.KERNELS: self.removed_kernels}
-        return [step for step, is_done in steps.items() if is_done]
-
-
 def arguments(facts: Facts, suspects: Suspect) -> list[str]:
     """List the agent's arguments for the suspects that are ours to repair; empty if none is."""
     plan = facts.plan
@@ -64,23 +46,17 @@ def arguments(facts: Facts, suspects: Suspect) -> list[str]:
     return args
 
 
-def findings(facts: Facts, repair: RepairStatus) -> Findings | None:
-    """Read the result of the check; None while it is to come."""
+def findings(facts: Facts, repair: RepairStatus) -> list[str] | None:
+    """Read what the check has found: nothing if it has failed, and None while that is to come."""
     job = _job_of(repair, facts)
     pods = pods_of(job, facts.pods)
     if (report := last_report(pods)) is not None:
-        found = report.findings.split()
-        return Findings(
-            damaged=names.FINDING_DAMAGED in found,
-            patched=names.FINDING_PATCHED in found,
-            set_aside=names.FINDING_SET_ASIDE in found,
-            removed_kernels=names.FINDING_KERNELS in found,
-        )
+        return report.findings.split()
     if job_state(job) is JobState.FAILED:
-        return Findings()
+        return []
     if any(container_runs(pod, names.CONTAINER_PREWARM) for pod in pods):
         return None
-    return None if facts.age(repair.since) < START_WITHIN else Findings()
+    return None if facts.age(repair.since) < START_WITHIN else []
 
 
 def job_writes(

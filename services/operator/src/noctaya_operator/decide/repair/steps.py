@@ -13,12 +13,14 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
+from noctaya_api import names
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus, RepairStep
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome
 
 from noctaya_operator.decide.repair import check, words
 from noctaya_operator.decide.update.record import downloaded_commit
+from noctaya_operator.decide.weights import is_cache_lost
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.consent import job_hash
 from noctaya_operator.intent.jobs import brings
@@ -37,14 +39,19 @@ from noctaya_operator.watched import pods_of
 
 AVOID_FOR: Final = 24 * 3600.0
 """Seconds after which a sleeping model may start on the node of a failed start again."""
+_DONE_BY_CHECK: Final = {
+    names.FINDING_SET_ASIDE: RepairStep.WEIGHTS,
+    names.FINDING_KERNELS: RepairStep.KERNELS,
+}
+"""The steps that the check takes itself. It renames damaged weights that the engine will download again."""
 
 
-def next_repair(facts: Facts, judgment: Judgment, *, is_cache_lost: bool) -> RepairStatus | None:
-    """Advance the stored repair, or begin one. `is_cache_lost` says that its volume or node has gone."""
+def next_repair(facts: Facts, judgment: Judgment) -> RepairStatus | None:
+    """Advance the stored repair, or begin one."""
     repair = stored_repair(facts)
     if facts.plan.names.backend_service not in facts.objects:
         return repair  # a step that can't be recorded could be repeated for ever
-    if is_cache_lost and _has_download(facts):
+    if is_cache_lost(facts) and _has_download(facts):
         if repair is not None and repair.job == uid_of(facts.job or {}):
             return repair
         return _take(RepairStep.REFILL, _new(facts, repair), facts)
@@ -172,17 +179,18 @@ def _follow_download(repair: RepairStatus, facts: Facts) -> RepairStatus:
 
 def _follow_check(repair: RepairStatus, facts: Facts, judgment: Judgment) -> RepairStatus:
     findings = check.findings(facts, repair)
+    done = [step for found, step in _DONE_BY_CHECK.items() if findings and found in findings]
     if findings is not None:
-        steps = [*repair.steps, *findings.done]
-        repair = repair.model_copy(update={"steps": steps, "patched": findings.patched or None})
+        is_patched = names.FINDING_PATCHED in findings
+        repair = repair.model_copy(update={"steps": [*repair.steps, *done], "patched": is_patched or None})
     if _has_started(repair, facts):
         return _repaired(repair, facts)
     if findings is None:
         return repair
 
-    if findings.damaged and _has_download(facts):
+    if names.FINDING_DAMAGED in findings and _has_download(facts):
         return _take(RepairStep.WEIGHTS, repair, facts)
-    if findings.done:
+    if done:
         return _enter(RepairState.STARTING, repair, words.begun(repair), facts)
     if (found := blame_among(witnesses(facts, judgment, repair))) is None:
         return _enter(RepairState.STARTING, repair, words.NOTHING_FOUND, facts)

@@ -20,7 +20,7 @@ from noctaya_core.turns import Turn
 from noctaya_core.turns.rules import REST
 
 from noctaya_operator.decide.turns.contenders import KEDA_SETTLE, NOTICE_DELAY, has_drained
-from noctaya_operator.facts.contenders import Observed, gone_by
+from noctaya_operator.facts.contenders import Observed, may_run
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, metadata_of
 from noctaya_operator.kube.pods import active
 from noctaya_operator.plan.autoscaling import paused_above_zero
@@ -151,5 +151,4 @@ def _next(status: StopStatus, state: StopState, message: str, watched: Watched) 
 
 def _replicas(watched: Watched) -> Sequence[Object]:
     """The engine's Pods, terminating ones too, except those on a lost node."""
-    now = watched.now.timestamp()
-    return [pod for pod in watched.engines if (lost := gone_by(pod)) is None or now < lost]
+    return [pod for pod in watched.engines if may_run(pod, watched.now)]

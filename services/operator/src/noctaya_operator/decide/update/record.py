@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from noctaya_api import names
 from noctaya_api.keep import time_text
+from noctaya_api.messages.probe import Mode
 from noctaya_api.v1alpha1.llmservice_update import MAX_INPUTS_LENGTH, GoodRevision
 from noctaya_core.cluster.pull_failure import OURS
 
@@ -11,7 +12,7 @@ from noctaya_operator.cluster.crashes import engine_started
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.adoption import waits_long
 from noctaya_operator.judge.judgment import Judgment
-from noctaya_operator.judge.probe import Proof, Purpose
+from noctaya_operator.judge.probe import Proof
 from noctaya_operator.judge.start import load_seconds, silent_seconds
 from noctaya_operator.kube.objects import condition_of, time_of
 from noctaya_operator.kube.pods import container_status, is_ready, state_of, template_of
@@ -83,7 +84,7 @@ def with_findings(facts: Facts, update: Update, judgment: Judgment, record: Reco
 
 def _comparison(facts: Facts, update: Update, judgment: Judgment) -> Proof:
     """Read how the last good revision has fared with the probe. A long silence is a failure here too."""
-    if judgment.probe.purpose is not Purpose.COMPARE:
+    if judgment.probe.purpose is not Mode.COMPARE:
         return Proof.SKIPPED
     probe = judgment.probe.result
     silences = (silent_seconds(pod, probe, facts) for pod in facts.stamped_pods(judgment.stamp))

@@ -52,8 +52,7 @@ from noctaya_operator.plan.revision import Update, foreign_claims, stamp_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import render_all
 from noctaya_operator.render.backend import BEFORE_START, placement
-from noctaya_operator.render.common_metadata import with_common_metadata
-from noctaya_operator.render.order import customized
+from noctaya_operator.render.order import customized_job
 from noctaya_operator.render.prewarm import render_update_job
 from noctaya_operator.watched import pods_of
 
@@ -356,7 +355,7 @@ def _render(facts: Facts, running: ServicePlan, plan: ServicePlan, *, keep: str,
     job = render_update_job(replace(plan, download_site=site), keep=keep, is_there=is_there, in_use=in_use)
     # Only the running plan knows the namespace's limits.
     templates = replace(plan.pod_templates, bounds=running.pod_templates.bounds)
-    job = with_common_metadata(customized(job, plan.defaults, templates), plan.service.spec.common_metadata)
+    job = customized_job(job, replace(plan, pod_templates=templates))
     return owned(job, facts.service)
 
 

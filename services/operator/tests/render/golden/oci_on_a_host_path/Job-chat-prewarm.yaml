@@ -92,7 +92,6 @@ spec:
           mountPath: /staging/model
       - name: pull-progress
         image: example.com/prewarm:1
-        restartPolicy: Always
         command:
         - noctaya-prewarm
         args:
@@ -101,13 +100,6 @@ spec:
         - /staging/model
         - --manifest
         - /staging/model/.noctaya-manifest.json
-        env:
-        - name: NOCTAYA_PREWARM_LISTEN_ADDR
-          value: :8081
-        ports:
-        - name: pull
-          containerPort: 8081
-          protocol: TCP
         resources:
           requests:
             cpu: 10m
@@ -121,6 +113,14 @@ spec:
           capabilities:
             drop:
             - ALL
+        restartPolicy: Always
+        env:
+        - name: NOCTAYA_PREWARM_LISTEN_ADDR
+          value: :8081
+        ports:
+        - name: pull
+          containerPort: 8081
+          protocol: TCP
         volumeMounts:
         - name: oci-staging
           mountPath: /staging/model

@@ -120,9 +120,6 @@ spec:
         - 50Gi
         - --config
         - /var/run/noctaya/registry-login/config.json
-        env:
-        - name: NOCTAYA_PREWARM_CA_FILE
-          value: /var/run/noctaya/registry-ca/ca.crt
         resources:
           requests:
             cpu: 10m
@@ -136,6 +133,9 @@ spec:
           capabilities:
             drop:
             - ALL
+        env:
+        - name: NOCTAYA_PREWARM_CA_FILE
+          value: /var/run/noctaya/registry-ca/ca.crt
         volumeMounts:
         - name: oci-staging
           mountPath: /staging/model
@@ -147,7 +147,6 @@ spec:
           readOnly: true
       - name: pull-progress
         image: example.com/prewarm:1
-        restartPolicy: Always
         command:
         - noctaya-prewarm
         args:
@@ -156,13 +155,6 @@ spec:
         - /staging/model
         - --manifest
         - /staging/model/.noctaya-manifest.json
-        env:
-        - name: NOCTAYA_PREWARM_LISTEN_ADDR
-          value: :8081
-        ports:
-        - name: pull
-          containerPort: 8081
-          protocol: TCP
         resources:
           requests:
             cpu: 10m
@@ -176,6 +168,14 @@ spec:
           capabilities:
             drop:
             - ALL
+        restartPolicy: Always
+        env:
+        - name: NOCTAYA_PREWARM_LISTEN_ADDR
+          value: :8081
+        ports:
+        - name: pull
+          containerPort: 8081
+          protocol: TCP
         volumeMounts:
         - name: oci-staging
           mountPath: /staging/model
