@@ -8,6 +8,6 @@ if __name__ == "__main__":
     if os.environ.get("PYTHONHASHSEED") != "0":
         os.execve(sys.executable, [sys.executable, *sys.argv], os.environ | {"PYTHONHASHSEED": "0"})
 
-    from world.search.command import main
+    from world.command import main
 
     sys.exit(main())

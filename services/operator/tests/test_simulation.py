@@ -1,32 +1,124 @@
-"""A few stored stories of `./dev simulate`, and the search itself."""
+"""The short stories of `./dev simulate`, and the search itself."""
 
 from __future__ import annotations
 
+import inspect
+import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
-from typing import NoReturn
 
 import pytest
-from noctaya_operator.intent import access
+from world.damage import Cache
 from world.kubernetes.containers import Container
+from world.outside import Defect, Outside
 from world.programs import agent, lora
 from world.search import Story, broken_rules
 from world.search.edits import MEANINGFUL, fields_of
-from world.search.manifests import KINDS
+from world.search.faults import Faults
+from world.search.manifests import KINDS, changed
+from world.search.record import Broken
 from world.search.shrinking import shrink
+from world.search.sites import SITES
+from world.search.stage import first_manifests
 from world.search.stories import STEPS, story_of
+from world.search.story import Changes
+from world.short import outcomes
+from world.short.incident import ASLEEP, AWAKE
+from world.short.known_faults import KNOWN_FAULTS, beyond_the_known
+from world.short.stories import pairs, singles
 
-STORIES = sorted(Path(__file__).with_name("world").glob("stories/*.jsonl"))
-"""Between them, these have good and bad updates, turns, a schedule, inherited keys, damage and adapters."""
+STEPS_IN_USE = [step for each in singles() for step in each.story.steps]
 
 
-@pytest.mark.timeout(900)
-def test_stored_stories_keep_the_rules() -> None:
-    script = Path(__file__).with_name("simulate.py")
-    command = [sys.executable, script, "--no-shrink", "--file", *STORIES]
+def simulate(*options: str) -> None:
+    command = [sys.executable, Path(__file__).with_name("simulate.py"), *options]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert f"{len(STORIES)} of {len(STORIES)} stories passed" in done.stdout, done.stdout + done.stderr
+    failures = [line for line in done.stdout.splitlines() if ": ok (" not in line]
+    assert done.returncode == 0, "\n".join([*failures, done.stderr])
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("state", [ASLEEP, AWAKE])
+def test_each_edit_and_each_fault_keeps_the_rules(state: str) -> None:
+    simulate("--singles", f"{state}$")
+
+
+@pytest.mark.release
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("state", [ASLEEP, AWAKE])
+def test_their_pairs_keep_the_rules(state: str) -> None:
+    simulate("--pairs", f"{state}$")
+
+
+@pytest.mark.parametrize("name", ["engine", "shared", "chat"])
+def test_each_field_is_edited_in_a_story(name: str) -> None:
+    edits = [step[2] for step in STEPS_IN_USE if step[0] == "edit" and KINDS[step[1]] is KINDS[name]]
+    edited = {path for changes in edits for path in paths_in(changes)}
+    # The fields of a probe are those of Kubernetes.
+    fields = {path for path in fields_of(name) if not re.match(r"health\.\w+\.", path)}
+
+    assert not {path for path in fields if not any(f"{each}.".startswith(f"{path}.") for each in edited)}
+
+
+def paths_in(changes: Changes) -> Iterator[str]:
+    for path, value in changes.items():
+        yield path
+        if isinstance(value, dict):
+            yield from (f"{path}.{inner}" for inner in paths_in(value))
+
+
+def test_each_fault_happens_in_a_story() -> None:
+    outside = Outside()
+    text = repr(STEPS_IN_USE)
+    defects = {each.defect for name, each in (outside.images | outside.sources).items() if repr(name) in text}
+
+    assert actions_of(Faults) <= {step[0] for step in STEPS_IN_USE}
+    assert actions_of(Cache) == {step[2] for step in STEPS_IN_USE if step[0] == "damage"}
+    assert set(Defect) <= defects
+    assert set(SITES) == {each.setup.site for each in singles()}
+
+
+def actions_of(kind: type) -> set[str]:
+    methods = inspect.getmembers(kind, inspect.isfunction)
+    return {name for name, each in methods if name[0] != "_" and each.__annotations__["return"] == "None"}
+
+
+def test_the_api_server_accepts_each_edit_of_a_story() -> None:
+    for short in singles():
+        manifests = first_manifests(short.story)
+        for _, name, changes in (step for step in short.story.steps if step[0] == "edit"):
+            assert changed(manifests[name], changes) != manifests[name], short.name
+
+
+def test_outcomes_and_known_faults_belong_to_stories() -> None:
+    assert list(outcomes.load()) == [each.name for each in singles()]
+    names = {each.name for each in (*singles(), *pairs())}
+    assert {name for fault in KNOWN_FAULTS for name in fault.stories} <= names
+
+
+def test_a_known_fault_excuses_nothing_else_and_fails_once_it_is_mended() -> None:
+    story = KNOWN_FAULTS[0].stories[0]
+    known = [Broken(rule, 1, "chat", "") for rule in KNOWN_FAULTS[0].rules]
+    other = Broken("another rule", 1, "chat", "")
+
+    assert beyond_the_known(story, [*known, other]) == [other]
+    assert beyond_the_known("another story", known) == known
+    assert "mended" in beyond_the_known(story, [])[0].rule
+
+
+@pytest.mark.parametrize(
+    ("outcome", "differs"),
+    [
+        (["answers: new in 40 s"], False),
+        (["answers: new in 90 s"], True),
+        (["answers: old in 27 s"], True),
+        ([], True),
+    ],
+)
+def test_an_outcome_may_differ_only_by_a_few_seconds(outcome: list[str], differs: bool) -> None:
+    assert any(outcomes.differences(outcome, ["answers: new in 27 s"])) == differs
 
 
 def test_a_made_up_story_can_be_stored() -> None:
@@ -78,16 +170,12 @@ def test_an_engine_that_ignores_adapters_breaks_the_rule_for_names(monkeypatch: 
 
 
 def test_a_planted_fault_is_found_and_shrinks_to_a_test(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(*_: object) -> NoReturn:
-        raise access.NoWayBack("of a planted fault")
-
-    monkeypatch.setattr(access, "check_access", refuse)
-    edit = ("edit", "engine", {"container.image": "example.com/engine:none"})
-    objects = {"chat": {"updatePolicy": "Rollback"}}
-    story = Story("one GPU", objects, [("pause", 10), ("undo",), ("pause", 900), edit])
+    monkeypatch.setattr(lora.Vllm, "choose", lambda *_: [])
+    edit = ("edit", "chat", {"variants": MEANINGFUL["variants"][0]})
+    story = Story("one GPU", {"chat": {}}, [("pause", 10), ("undo",), ("pause", 900), edit])
 
     small = shrink(story, lambda smaller: bool(broken_rules(smaller)))
 
-    assert small == Story("one GPU", objects, [("pause", 900), edit])
+    assert small == Story("one GPU", {"chat": {}}, [edit])
     with pytest.raises(AssertionError):
         exec(f"{small.as_test('it')}\ntest_it()", {"Story": Story, "broken_rules": broken_rules})

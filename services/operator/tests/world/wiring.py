@@ -76,7 +76,7 @@ class WiredCluster(Cluster):
         self.keda.is_running = traffic
         self.kubernetes.followers += [self.keda.sync, self.clock.stir]
         self.received: list[Received] = []
-        """All requests for inference that engines got, with the gateways' probes."""
+        """All requests for inference that engines accepted, with the gateways' probes."""
         self.operator_pauses = _OPERATOR_PAUSES
         """The operator's timers of up to so many seconds are never late."""
         self.reaches_pods = True

@@ -73,7 +73,9 @@ class Nodes:
         offered = allocatable(state, node)
         status = {"allocatable": offered, "capacity": offered, "conditions": [ready]}
         metadata |= {"name": node.name, "labels": node.labels}
-        state.put(NODES, metadata, spec={"taints": node.taints}, status=status)
+        added = {"timeAdded": ready["lastTransitionTime"]}
+        taints = [taint | added if taint in _UNREACHABLE else taint for taint in node.taints]
+        state.put(NODES, metadata, spec={"taints": taints}, status=status)
 
     def autoscale(self, unplaced: list[Pod]) -> None:
         if not self._rentable:

@@ -23,7 +23,7 @@ STOP_SECONDS = 2
 
 @dataclass(frozen=True)
 class Received:
-    """A request for inference that has reached an engine."""
+    """A request for inference that an engine has begun to work on."""
 
     pod: Pod
     path: str
@@ -193,7 +193,6 @@ class Engine:
             connection.reply(404, {"detail": "Not Found"})
         else:
             members = json.loads(body) if body.startswith(b"{") else {}
-            self._received.append(Received(self._container.pod, path, members, monotonic()))
             connection.answering = self._container.state.spawn(self._infer(connection, path, members))
 
     async def _infer(self, connection: Connection, path: str, members: Object) -> None:
@@ -205,6 +204,7 @@ class Engine:
         except Exit as ending:
             self._end(ending)
             return
+        self._received.append(Received(self._container.pod, path, members, monotonic()))
         self._warm_at = self._warm_at or monotonic() + self._file.weights.first_answer_seconds
         await asyncio.sleep(max(0, self._warm_at - monotonic()) + members.get("seconds", 0.1))
         self._container.state.stale.set()
@@ -231,3 +231,8 @@ class Engine:
                 origin["adapters"] = list(map(asdict, adapters))
                 model = members.get("model", _model_argument(self._container))
                 connection.reply(200, {"model": model, "choices": [choice], "origin": origin})
+
+
+def engines_in(pod: Pod) -> list[Engine]:
+    servers = [server for container in pod.containers.values() for server in container.servers.values()]
+    return [server for server in servers if isinstance(server, Engine)]

@@ -35,20 +35,20 @@ def _serving(**fields: Any) -> Object:
     return {"containers": [{"name": "serving", **fields}]}
 
 
-def _mounting(**volume: Object) -> Object:
+def mounting(**volume: Object) -> Object:
     mounts = _serving(volumeMounts=[{"name": "extra", "mountPath": "/extra"}])
     return {"spec": mounts | {"volumes": [{"name": "extra", **volume}]}}
 
 
-def _variants(**repositories: str) -> list[Object]:
+def variants(**repositories: str) -> list[Object]:
     return [{"name": name, "adapter": {"uri": f"hf://org/{each}"}} for name, each in repositories.items()]
 
 
 _KEYS = [{"secretRef": {"name": name, "key": "key"}} for name in ("keys", "new-keys")]
 _FLAGS = [["--max-model-len", "8192"], ["--max-model-len", "65536"], ["--max-modle-len", "8192"]]
 _FLAGS += [["--trust-remote-code"]]
-_HOURS = {"name": "morning", "start": "30 8 * * *", "end": "0 10 * * *", "timeZone": "UTC"}
-_DAY = _HOURS | {"name": "day", "start": "0 0 * * *", "end": "59 23 * * *"}
+HOURS = {"name": "morning", "start": "30 8 * * *", "end": "0 10 * * *", "timeZone": "UTC"}
+DAY = HOURS | {"name": "day", "start": "0 0 * * *", "end": "59 23 * * *"}
 MEANINGFUL: dict[str, list[Any]] = {
     "container.image": [name for name in Outside().images if "/engine:" in name],
     "container.args": [["{{ .Model.Path }}", *flags] for flags in _FLAGS],
@@ -60,9 +60,9 @@ MEANINGFUL: dict[str, list[Any]] = {
     "accelerator.nodeSelector": [{"pool": "gpu"}],
     "accelerator.scheduler.queue": ["team"],
     "podTemplate": [
-        _mounting(configMap={"name": "templates"}),
-        _mounting(secret={"secretName": "hub"}),
-        _mounting(persistentVolumeClaim={"claimName": "models"}),
+        mounting(configMap={"name": "templates"}),
+        mounting(secret={"secretName": "hub"}),
+        mounting(persistentVolumeClaim={"claimName": "models"}),
         {"spec": _serving(resources={"requests": {"memory": "640Gi"}})},
     ],
     "model.source": [
@@ -73,11 +73,11 @@ MEANINGFUL: dict[str, list[Any]] = {
     "model.source.secretRef": [{"name": "hub"}],
     "model.servedNames": [["assistant"]],
     "variants": [
-        _variants(sql="sql"),
-        _variants(sql="sql", law="law"),
-        _variants(sql="law", law="sql"),
-        _variants(sql="sql", law="deep"),
-        _variants(sql="sql", law="narrow"),
+        variants(sql="sql"),
+        variants(sql="sql", law="law"),
+        variants(sql="law", law="sql"),
+        variants(sql="sql", law="deep"),
+        variants(sql="sql", law="narrow"),
         [{"name": "exact", "overrides": {"temperature": 0}}],
     ],
     "runtime.name": list(RUNTIMES),
@@ -88,7 +88,7 @@ MEANINGFUL: dict[str, list[Any]] = {
     "cache.storageClassName": ["shared"],
     "cache.claimName": ["models"],
     "imagePullSecrets": [[{"name": "registry"}]],
-    "scaling.schedules": [[_HOURS | {"min": 1}], *([each | {"asleep": True}] for each in (_HOURS, _DAY))],
+    "scaling.schedules": [[HOURS | {"min": 1}], *([each | {"asleep": True}] for each in (HOURS, DAY))],
     "endpoint.authentication": _KEYS,
     "endpoint.fallback": [SERVICES[1]],
     "authentication": _KEYS,

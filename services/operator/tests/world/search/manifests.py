@@ -6,6 +6,7 @@ from copy import deepcopy
 from typing import Any
 
 from cluster import raw_runtime
+from noctaya_api import names
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 from noctaya_operator.kube.objects import Object
 from pydantic import ValidationError
@@ -19,6 +20,7 @@ Manifests = dict[str, Object]
 SERVICES = ("chat", "code")
 RUNTIMES = ("engine", "spare")
 GATEWAY = "shared"
+KEEP = f"annotations.{names.ANNOTATION_KEEP}"
 KINDS = {
     **dict.fromkeys(RUNTIMES, InferenceRuntime),
     GATEWAY: LLMGateway,
@@ -86,8 +88,12 @@ def has_policy(service: Object) -> bool:
 
 
 def is_kept_asleep(service: Object) -> bool:
+    if field(service, KEEP) == "asleep":
+        return True
     return any(window.get("asleep") for window in field(service, "scaling.schedules", ()))
 
 
 def stays_awake(service: Object) -> bool:
+    if field(service, KEEP) == "awake":
+        return True
     return any(field(service, f"scaling.{name}") for name in ("min", "schedules", "keepWarm"))

@@ -8,7 +8,6 @@ from noctaya_api import names
 from noctaya_api.duration import parse_duration
 from noctaya_operator.kube.objects import Object
 
-from world.kubernetes.admission import KUEUE_QUEUE
 from world.search.manifests import GATEWAY, field, has_policy, is_kept_asleep, runtime_of
 from world.search.record import PATIENCE, SETTLING, Broken, Record, Request, Stop, template_of
 
@@ -33,7 +32,7 @@ def answers_are_finished(record: Record) -> Iterator[Broken]:
 
 def working_replicas_stay(record: Record) -> Iterator[Broken]:
     """7. Under a policy, the last working replica stays until its successor works, or needs its place."""
-    exceptions = (fault_stopped_it, successor_took_its_place, edit_came_between, kueue_hides_its_quota)
+    exceptions = (fault_stopped_it, successor_took_its_place, edit_came_between)
     for stop in record.stops:
         if not _is_protected(record, stop):
             continue
@@ -47,7 +46,7 @@ def working_replicas_stay(record: Record) -> Iterator[Broken]:
 def _is_protected(record: Record, stop: Stop) -> bool:
     """Tell whether a replica is still wanted, and has answered under a policy that has held since."""
     has_answered = any(each.answer.pod is stop.pod for each in record.requests)
-    if not has_answered or not stop.is_wanted:
+    if not (has_answered and stop.was_ready and stop.is_wanted) or stop.pod in record.defective:
         return False
     return all(has_policy(each[stop.name]) for each in record.in_force(stop.pod.placed_at, stop.at))
 
@@ -56,13 +55,13 @@ def _is_protected(record: Record, stop: Stop) -> bool:
 
 
 def fault_cut_it(record: Record, request: Request) -> bool:
-    """An engine crashed, or a node or an object was lost. No outage elsewhere may cut an answer."""
+    """An engine crashed, or a node, a Pod or its owner was lost. No outage elsewhere may cut an answer."""
     return any(fault.destroys for fault in record.faults_in(request.sent_at - SETTLING, request.ended_at))
 
 
 def engine_is_to_blame(record: Record, request: Request) -> bool:
-    """The engine or its weights are broken, or it refused the model's name and so began no answer."""
-    return request.pod in record.defective or request.answer.status == 404
+    """The engine or its weights are broken."""
+    return request.pod in record.defective
 
 
 def timeout_has_passed(record: Record, request: Request) -> bool:
@@ -108,7 +107,7 @@ def gateway_had_its_drain(record: Record, request: Request) -> bool:
 
 
 def fault_stopped_it(record: Record, stop: Stop) -> bool:
-    """An engine crashed, or a node or an object was lost."""
+    """An engine crashed, or a node, a Pod or its owner was lost."""
     return any(fault.destroys for fault in record.faults_in(stop.at - SETTLING, stop.at + SETTLING))
 
 
@@ -124,11 +123,6 @@ def successor_took_its_place(record: Record, stop: Stop) -> bool:
 def edit_came_between(record: Record, stop: Stop) -> bool:
     """You changed the spec again before the place was free."""
     return not stop.running and len(record.in_force(stop.at, stop.pod.ended_at or stop.at)) > 1
-
-
-def kueue_hides_its_quota(record: Record, stop: Stop) -> bool:
-    """Only a try shows whether Kueue admits the new Pod in the old one's place."""
-    return not stop.running and KUEUE_QUEUE in stop.pod.labels
 
 
 def _replaces_weights(services: list[Object]) -> bool:

@@ -18,12 +18,32 @@ from world.search.manifests import Manifests
 from world.search.story import Step
 
 MINUTE = 60
+LAG = 15
+"""The seconds by which a status may be behind."""
 SETTLING = 2 * MINUTE
 RECOVERY = 20 * MINUTE
 """A check asks after SETTLING. If that fails, it asks once more after this time."""
 PATIENCE = 30 * MINUTE
 COOLING = 30 * MINUTE
 REST = 60 * MINUTE
+
+
+class Report(NamedTuple):
+    """One version of a service's status."""
+
+    at: float
+    name: str
+    status: Object
+
+
+class Look(NamedTuple):
+    """An LLMService as somebody has read it, without sending a request."""
+
+    step: int
+    at: float
+    service: Object
+    ready: int | None
+    """Its Pods that were really ready; None if that had just changed."""
 
 
 class VariantVisit(NamedTuple):
@@ -66,7 +86,9 @@ class Visit:
     variants: list[VariantVisit]
     last_start: Start | None
     has_another_node: bool
-    """Whether a node with working GPUs is free, and can reach its PVC."""
+    """Whether a node with working GPUs is free."""
+    objects: list[Object]
+    """All of Noctaya's, of any service."""
     patched: tuple[float, int]
     """When a person last touched its cache, and how many of their files were in it then."""
     patches: list[str]
@@ -103,10 +125,12 @@ class Rest:
     """The sources of those on each of its own disks."""
     adapters: set[str]
     """The folders on those disks."""
-    was_switched_awake: bool
-    """Whether it had a replica when its source was last edited."""
-    was_degraded: bool
-    """At any moment of that time."""
+    at: float
+    """When it ended."""
+    objects: list[Object]
+    """All of Noctaya's, of any service."""
+    notices: set[str]
+    """Those that its own gateways still have."""
     gpu_seconds: float
     writes: Counter[str]
     status: Object
@@ -132,13 +156,14 @@ class Request:
 
 @dataclass(kw_only=True)
 class Stop:
-    """A ready Pod of a Deployment is told to stop."""
+    """A Pod of a Deployment is told to stop."""
 
     step: int
     at: float
     name: str
     """Of its service; empty for a Pod of the LLMGateway."""
     pod: Pod
+    was_ready: bool
     is_wanted: bool
     """Whether its Deployment still asks for any Pod."""
     running: list[Pod]
@@ -174,7 +199,26 @@ class Record:
     replicas: dict[str, list[Pod]] = member(default_factory=dict)
     """All that each service has had, the oldest first."""
     defective: set[Pod] = member(default_factory=set)
-    """The replicas that became ready with a broken image or broken weights."""
+    """The replicas that ran with a broken image or broken weights, or went bad."""
+    looks: list[Look] = member(default_factory=list)
+    reports: list[Report] = member(default_factory=list)
+    gpu_seconds: dict[str, float] = member(default_factory=dict)
+    events: set[str] = member(default_factory=set)
+    """The reasons of the services' Events since the first check."""
+    notices: set[str] = member(default_factory=set)
+    """The kinds that gateways have got since then."""
+    jobs: set[str] = member(default_factory=set)
+    """The names of those that were created since then."""
+
+    @property
+    def step(self) -> int:
+        """The one that is being played."""
+        return len(self.step_ends)
+
+    def statuses(self, name: str, since: float = 0, until: float = inf) -> list[Object]:
+        own = [each for each in self.reports if each.name == name]
+        before = [each.status for each in own if each.at <= since]
+        return before[-1:] + [each.status for each in own if since < each.at <= until]
 
     def in_force(self, since: float, until: float) -> list[Manifests]:
         before = [manifests for at, manifests in self.versions if at <= since]
@@ -197,12 +241,14 @@ class Record:
 
 class Broken(NamedTuple):
     rule: str
-    step: int
+    step: int | None
+    """None if it is about the whole story."""
     service: str
     evidence: str
 
     def __repr__(self) -> str:
-        return f"{self.rule} (step {self.step}, {self.service}): {self.evidence}"
+        where = "" if self.step is None else f" (step {self.step}, {self.service})"
+        return f"{self.rule}{where}: {self.evidence}"
 
 
 def template_of(pod: Pod) -> str:

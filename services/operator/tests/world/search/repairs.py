@@ -37,7 +37,7 @@ def same_weights_return(record: Record, name: str) -> Findings:
         if start.file is None:
             continue
         if served and start.file.weights.commit != served.file.weights.commit:
-            exceptions = (owner_asked_for_the_newest, commit_is_gone, engine_chose_it)
+            exceptions = (owner_asked_for_the_newest, commit_is_gone)
             if not any(applies(record, served, start) for applies in exceptions):
                 yield "8. another commit replaces the one that served", start.at, start.pod.name
             served = None
@@ -62,7 +62,7 @@ def others_serve_on(record: Record, name: str) -> Findings:
     """10. A repair stops no replica that serves, with or without a policy, unless another is ready."""
     answering = {each.answer.pod for each in record.requests if each.name == name}
     for stop in record.stops:
-        if stop.pod not in answering or stop.ready or not stop.is_wanted:
+        if stop.pod not in answering or stop.ready or not (stop.was_ready and stop.is_wanted):
             continue
         since = stop.pod.placed_at - RECOVERY
         faults = record.faults_in(since, stop.at)
@@ -113,13 +113,6 @@ def commit_is_gone(record: Record, served: Start, start: Start) -> bool:
     """The source no longer has it. A bucket keeps no former content."""
     is_dropped = any(each.step[0] == "drop_commits" for each in record.faults_in(0, start.at))
     return is_dropped or served.file.source.startswith("s3://")
-
-
-def engine_chose_it(record: Record, served: Start, start: Start) -> bool:
-    """An engine that downloads its own weights asks the hub for the newest at each start."""
-    name = start.pod.labels[names.LABEL_LLMSERVICE]
-    is_prewarmed = field(record.in_force(start.at, start.at)[-1][name], "cache.prewarm")
-    return served.downloads_itself or (start.downloads_itself and not is_prewarmed)
 
 
 def volume_is_a_cache_too(record: Record) -> bool:

@@ -1,6 +1,7 @@
-"""The five rules that hold once the faults have ended, and all their exceptions.
+"""The rules that hold once the faults have ended, and all their exceptions.
 
-An exception is a function whose docstring is the reason that a user would be given.
+An exception is a function whose docstring is the reason that a user would be given. It may say that no
+program could have done better, or that the owner forbade it. Anything else belongs in `known_faults.py`.
 """
 
 from __future__ import annotations
@@ -19,10 +20,10 @@ from world.outside import Weights
 from world.search.cases import Case, answers_as_written
 from world.search.keys import UNKNOWN, key_in
 from world.search.manifests import (
+    KEEP,
     SERVICES,
     changed,
     field,
-    has_policy,
     is_kept_asleep,
     runtime_of,
     stays_awake,
@@ -30,7 +31,8 @@ from world.search.manifests import (
 from world.search.meanwhile import answers_are_finished, working_replicas_stay
 from world.search.record import RECOVERY, REST, Broken, Record, Rest
 from world.search.repairs import repairs_do_no_harm
-from world.search.stage import play
+from world.search.stage import play, sleeps_well
+from world.search.statuses import complaint_in, status_follows_the_cluster, updates_end
 from world.search.story import Story
 from world.search.variants import adapters_keep_their_names
 
@@ -45,19 +47,25 @@ Findings = Iterator[tuple[str, object]]
 
 def broken_rules(story: Story, *, busy: bool = True, trace: bool = False) -> list[Broken]:
     """Play a story, and list what went against the rules."""
-    record = play(story, busy=busy, trace=trace)
+    return broken_in(story, play(story, busy=busy, trace=trace))
+
+
+def broken_in(story: Story, record: Record) -> list[Broken]:
     found = []
     for visit in record.visits:
         case = Case(story, record, visit)
         for rule in (answers_again, rollback_is_no_worse, names_and_access_hold, status_is_true):
             for title, evidence in rule(case):
-                said = f"{visit.status.get('phase')}, {visit.update.get('state')}: {_complaint(visit.status)}"
+                said = (
+                    f"{visit.status.get('phase')}, {visit.update.get('state')}: {complaint_in(visit.status)}"
+                )
                 found.append(Broken(title, visit.step, visit.name, f"{evidence}; the status says {said}"))
     for name, step in record.early_successes.items():
         found.append(
             Broken("4. the status is green before an update was tried", step, name, "for helm --wait")
         )
     found += [*answers_are_finished(record), *working_replicas_stay(record), *repairs_do_no_harm(record)]
+    found += [*status_follows_the_cluster(record), *updates_end(record)]
     return [*found, *adapters_keep_their_names(record), *comes_to_rest(record, len(story.steps))]
 
 
@@ -106,7 +114,7 @@ def rollback_is_no_worse(case: Case) -> Findings:
 def names_and_access_hold(case: Case) -> Findings:
     """3. A name reaches the service that owns it, and withdrawn access stays withdrawn."""
     visit = case.visit
-    if any(answer.ok for answer in visit.with_other_keys) and not keys_are_missing(case):
+    if any(answer.ok for answer in visit.with_other_keys):
         yield "3. a key that the manifests don't call for gets an answer", visit.with_other_keys
     if (pod := visit.answer.pod) is None:
         return
@@ -118,8 +126,6 @@ def names_and_access_hold(case: Case) -> Findings:
     is_misled = named is not None and named.source not in {"", visit.answer.source}
     if is_misled and answers_as_written(visit) and not _excused(case, has_a_fallback, name_was_the_others):
         yield "3. a model's name reaches other weights", named
-    if refused_spec_changes_nothing(case):
-        return
     withdrawn = _grants(pod.spec) - _grants(visit.manifests)
     if old_weights_are_on_the_volume(case):
         withdrawn.discard('"models"')
@@ -135,14 +141,14 @@ def names_and_access_hold(case: Case) -> Findings:
 def status_is_true(case: Case) -> Findings:
     """4. Green means an answer, and red names the cause."""
     visit = case.visit
-    complaint = _complaint(visit.status)
+    complaint = complaint_in(visit.status)
     if visit.update.get("state") in {"RolledBack", "Failed"}:
         for kind in ("Degraded", "Stalled"):
             if condition({"status": visit.status}, kind).get("status") != "True":
                 yield "4. the status of a failed update is not red", f"it is not {kind}"
     if not visit.answer.ok:
         is_green = visit.status.get("phase") in {"Ready", "ScaledToZero"} and not complaint
-        if is_green and not _excused(case, kept_asleep, only_updates_are_probed):
+        if is_green and not kept_asleep(case):
             yield "4. the status is green without an answer", visit.answer
         has_gone_back = visit.update.get("state") == "RolledBack" and case.last_good is not None
         is_prevented = _excused(
@@ -163,21 +169,29 @@ def status_is_true(case: Case) -> Findings:
 def comes_to_rest(record: Record, end: int) -> Iterator[Broken]:
     """5. Without demand, accelerators come free and writes end. Nothing is done twice, or left behind."""
     for rest in record.rests:
-        if _has_spare_weights(rest) and not (cache_is_not_pruned(rest) or old_weights_were_in_use(rest)):
+        if _has_spare_weights(rest) and not (
+            deletion_needs_consent(rest) or new_weights_are_unproven(record, rest)
+        ):
             yield Broken("5. weights are left on a disk", rest.step, rest.name, str(rest.weights))
         if stays_awake(rest.services[-1]):
             continue  # the owner pays for a replica without demand
         # A failure that may pass is tried again.
-        is_failing = rest.was_degraded or bool(_complaint(rest.status))
+        is_failing = any(map(complaint_in, record.statuses(rest.name, rest.at - REST, rest.at)))
+        if (
+            rest.notices
+            and sleeps_well(rest.status)
+            and not (is_failing or is_kept_asleep(rest.services[-1]))
+        ):
+            yield Broken("5. a gateway keeps an old notice", rest.step, rest.name, str(sorted(rest.notices)))
         if rest.gpu_seconds > is_failing * GPU_SHARE_AT_REST * REST:
-            held = f"{rest.gpu_seconds / 60:.0f} of {REST // 60} minutes; {_complaint(rest.status)}"
+            held = f"{rest.gpu_seconds / 60:.0f} of {REST // 60} minutes; {complaint_in(rest.status)}"
             yield Broken("5. an accelerator is held without demand", rest.step, rest.name, held)
         elif rest.writes.total() > (WRITES_OF_FURTHER_TRIES if is_failing else WRITES_AT_REST):
             yield Broken(
                 "5. writes don't end",
                 rest.step,
                 rest.name,
-                f"{rest.writes.most_common(3)}; {_complaint(rest.status)}",
+                f"{rest.writes.most_common(3)}; {complaint_in(rest.status)}",
             )
     if max(record.deliveries.values(), default=0) > 1:
         yield Broken("5. a request reaches two engines", end, "", str(record.deliveries.most_common(1)))
@@ -197,34 +211,35 @@ def kept_asleep(case: Case) -> bool:
 
 
 def keys_are_missing(case: Case) -> bool:
-    """The Secret with your API keys is missing."""
+    """You ask for keys from a Secret that is missing."""
     visit = case.visit
     return UNKNOWN in {visit.key, key_in(field(visit.service, "endpoint.engineKeyRef"))}
 
 
 def others_keep_the_accelerators(case: Case) -> bool:
     """Another model has the accelerators, and its settings or yours say that it need not yield."""
-    settings = ("min", "schedules", "turns", "priority", "minRunTime", "yieldAfterIdle")
     visit = case.visit
-    owners = [each[name] for each in case.versions for name in (visit.name, *visit.rivals)]
-    return bool(visit.rivals) and any(
-        field(each, f"scaling.{name}") is not None for each in owners for name in settings
-    )
+    rivals = [visit.manifests[name] for name in visit.rivals]
+    if rivals and any(field(each, "scaling.turns") is False for each in (visit.service, *rivals)):
+        return True
+    settings = ("min", "schedules", "priority", "minRunTime", "yieldAfterIdle")
+    paths = [KEEP, *(f"scaling.{name}" for name in settings)]
+    return any(field(each, path) for each in rivals for path in paths)
 
 
 def cache_needs_consent(case: Case) -> bool:
-    """The cache was made for another spec. Noctaya deletes no weights unasked, and says what to do."""
+    """The cache was made for another spec, and you have not allowed its weights to be deleted."""
     reason = condition({"status": case.visit.status}, "Degraded").get("reason")
-    return reason in {"ApplyCachePVC", "ApplyPrewarmJob"} and not _has_way_back(case)
+    has_consent = field(case.visit.service, "cache.replace") and not field(case.visit.service, "cache.retain")
+    return reason in {"ApplyCachePVC", "ApplyPrewarmJob"} and not has_consent and not _has_way_back(case)
 
 
 def no_gpu_works(case: Case) -> bool:
-    """The node's GPU is broken, and no other node is free, or your cache is bound to this one."""
+    """The node's GPU is broken, and no other node is free."""
     start = case.visit.last_start
     if start is None or start.obstacle is not Obstacle.GPU:
         return False
-    is_bound = any(field(each, "cache.strategy") == "HostPath" for each in case.services)
-    return is_bound or not case.visit.has_another_node
+    return not case.visit.has_another_node
 
 
 def source_went_bad(case: Case) -> bool:
@@ -269,14 +284,14 @@ def start_outlasts_the_timeout(case: Case) -> bool:
 
 
 def another_try_is_coming(case: Case) -> bool:
-    """The status says when the update is tried again. No further try stops a replica that you keep awake."""
+    """The update has failed beside a fault, which no program can tell from its own, and is tried again."""
     update = case.visit.update
     was_disturbed = moment_of(update["since"]) < case.visit.disturbed_at + RECOVERY
-    return "retryAt" in update and (was_disturbed or "retryWhenAsleep" in update)
+    return "retryAt" in update and was_disturbed and "retryWhenAsleep" not in update
 
 
 def old_weights_need_the_disk(case: Case) -> bool:
-    """The last good weights stay until the new ones have served, so they keep their volume."""
+    """Your policy keeps the last good weights, and your cache has no place for others beside them."""
     update = case.visit.update
     return update.get("reason") in {"ApplyCachePVC", "ApplyPrewarmJob"} or "cache.size" in update["message"]
 
@@ -301,31 +316,16 @@ def name_was_the_others(case: Case) -> bool:
     )
 
 
-def refused_spec_changes_nothing(case: Case) -> bool:
-    """A spec that is refused is not applied in part. The status says that it is refused."""
-    return case.visit.status.get("phase") == "Degraded"
+def deletion_needs_consent(rest: Rest) -> bool:
+    """You have not set `cache.replace`."""
+    return not all(field(each, "cache.replace") for each in rest.services)
 
 
-def only_updates_are_probed(case: Case) -> bool:
-    """Without an update to prove, the engine's own health check counts, and clients see its errors."""
-    has_reached_the_engine = case.visit.answer.status != 503 and case.visit.status.get("phase") == "Ready"
-    return has_reached_the_engine and not case.is_protected
-
-
-def cache_is_not_pruned(rest: Rest) -> bool:
-    """Only a prewarm Job deletes weights: with your consent, and from the cache that it fills."""
-    today = rest.services[-1]
-    if field(today, "model.source.uri", "").startswith("pvc://"):
-        return True
-    if not all(field(each, f"cache.{name}") for each in rest.services for name in ("prewarm", "replace")):
-        return True
-    places = ("cache.strategy", "cache.claimName")
-    return any(field(each, path) != field(today, path) for each in rest.services for path in places)
-
-
-def old_weights_were_in_use(rest: Rest) -> bool:
-    """Without a policy, only the download deletes old weights, and it spares those of a running replica."""
-    return rest.was_switched_awake and not all(map(has_policy, rest.services))
+def new_weights_are_unproven(record: Record, rest: Rest) -> bool:
+    """No engine has loaded them, so no program can know that the old ones are spare."""
+    loaded = [each for each in record.starts_of(rest.name) if each.has_loaded and each.at < rest.at]
+    source = field(rest.services[-1], "model.source.uri")
+    return bool(loaded) and loaded[-1].file.source != source and max(map(len, rest.weights)) == 2
 
 
 def _has_spare_weights(rest: Rest) -> bool:
@@ -338,7 +338,8 @@ def _arrives_under_replace(case: Case) -> bool:
     """New weights or a new image that answer have arrived, whatever the status complains of."""
     answers = (case.visit.answer, case.under_replace.answer, case.anew.answer)
     kept, replaced, wanted = ((each.source, each.image) for each in answers)
-    return kept != replaced == wanted or not _complaint(case.under_replace.status)
+    is_well = case.under_replace.answer.ok and not complaint_in(case.under_replace.status)
+    return kept != replaced == wanted or is_well
 
 
 def _excused(case: Case, *exceptions: Callable[[Case], bool]) -> bool:
@@ -358,10 +359,3 @@ def _grants(written: Object) -> set[str]:
     """Find the Secrets, disks and privileges of stories in a manifest or a Pod."""
     text = json.dumps(written).lower().replace("pvc://models", '"models"')
     return {each for each in ('"hub"', '"s3"', '"models"', "--trust-remote-code", "hostpath") if each in text}
-
-
-def _complaint(status: Object) -> str:
-    for kind, bad in (("Degraded", "True"), ("AutoscalingReady", "False")):
-        if (found := condition({"status": status}, kind)).get("status") == bad:
-            return f"{found['reason']}: {found['message']}"
-    return ""

@@ -51,6 +51,7 @@ SITES = {
     "one GPU": Site((1,)),
     "two GPUs": Site((2,), {"gateways": 2}),
     "two nodes": Site((1, 1), {"storage": "network"}),
+    "two nodes with disks": Site((1, 1)),
     "rented GPUs": Site((), {"storage": "network", "rentable": 2}),
     "quota": Site((2,), quota={f"requests.{GPU}": "1"}),
     "HAMi": Site(

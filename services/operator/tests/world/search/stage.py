@@ -6,17 +6,14 @@ import asyncio
 from collections import Counter
 
 from cluster import NAMESPACE
-from fake_apiserver.store import Change
 from noctaya_api import names
-from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES
-from noctaya_operator.kube.objects import Key, Object
-from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
-from noctaya_operator.kube.resources import SECRETS as SECRET_OBJECTS
+from noctaya_operator.kinds import LLM_SERVICES
+from noctaya_operator.kube.objects import Object, annotations_of
 
-from world import GPU, Answer, Defect, Pod, World, simulated
-from world.kubernetes.state import condition
-from world.machine import monotonic
-from world.programs.engine import Engine
+from world import GPU, Answer, Pod, World, simulated
+from world.machine import monotonic, timestamp
+from world.programs.engine import engines_in
+from world.search.faults import Faults
 from world.search.keys import OPEN, key_in, possible_keys
 from world.search.manifests import (
     GATEWAY,
@@ -31,21 +28,22 @@ from world.search.manifests import (
 )
 from world.search.record import (
     COOLING,
+    LAG,
     MINUTE,
     PATIENCE,
     RECOVERY,
     REST,
     SETTLING,
-    Fault,
+    Look,
     Record,
     Request,
     Rest,
-    Stop,
     VariantVisit,
     Visit,
 )
-from world.search.sites import SECRETS, SITES, furnish
+from world.search.sites import SECRETS, SITES
 from world.search.story import Changes, Step, Story
+from world.search.witness import Witness, is_noctayas, notices_on
 from world.trace import note
 
 
@@ -61,11 +59,11 @@ def first_manifests(story: Story) -> Manifests:
 
 @simulated
 async def play(story: Story, *, busy: bool = True, trace: bool = False) -> Record:
-    """Each story begins and ends with a check, and then its owners delete everything."""
+    """Each story begins with a check, and ends with a check or a rest. Then its owners delete everything."""
     async with SITES[story.site].world(busy=busy, trace=trace) as world:
         stage = Stage(world, trace=trace)
         await stage.apply(first_manifests(story))
-        ending = [] if story.steps[-1:] == [("check",)] else [("check",)]
+        ending = [] if story.steps[-1:] in ([("check",)], [("rest",)]) else [("check",)]
         for step in [("check",), *story.steps, *ending, ("leave",)]:
             await stage.take(step)
         return stage.record
@@ -81,53 +79,30 @@ async def install(site: str, manifests: Manifests) -> Visit:
         return stage.record.visits[0]
 
 
-class Stage:
-    """Its public methods are the steps of stories. A fault lasts until the next check or rest.
-
-    A broken GPU and a bad commit last until the end of the next check, and nobody mends damaged files.
-    """
+class Stage(Faults):
+    """Its public methods are the steps of stories."""
 
     def __init__(self, world: World, *, trace: bool = False) -> None:
-        self.record = Record(world.state.journal)
-        self._taking: Step = ()
+        super().__init__(world)
         self._sources = dict(world.files("models"))
-        self._patched: dict[str, tuple[float, int]] = {}
-        self._spoilt: dict[str, Defect | None] = {}
-        """The sources whose newest commit is bad, with the defect that they had before."""
         self._starts_checked = 0
-        self._world = world
         self._trace = trace
         self._unseen: set[int] = set()
         self._checked = 0
-        self._is_calm = True
-        self._disturbed_at = 0.0
-        self._has_faults = False
         self._awake: set[str] = set()
-        self._switched_awake: dict[str, bool] = {}
-        self._degraded: set[str] = set()
         self._pods_at_edit = 0
         self._sent: list[asyncio.Task[Answer]] = []
-        self._restart: asyncio.Task[None] | None = None
-        world.state.store.listeners.append(self._watch_as_helm)
-        world.state.store.listeners.append(self._watch_pods)
-        world.state.store.listeners.append(self._watch_services)
+        self._witness = Witness(world, self.record)
+        world.state.store.listeners.append(self._witness)
 
     async def take(self, step: Step) -> None:
         self._taking = step
         name, *arguments = step
         if self._trace:
-            note(f"step {self.step}: {name} {arguments or ''}")
+            note(f"step {self.record.step}: {name} {arguments or ''}")
         if waiting := getattr(self, name)(*arguments):
             await waiting
         self.record.step_ends.append(monotonic())
-
-    @property
-    def step(self) -> int:
-        return len(self.record.step_ends)
-
-    @property
-    def _versions(self) -> list[Manifests]:
-        return [manifests for _, manifests in self.record.versions]
 
     @property
     def _services(self) -> list[str]:
@@ -145,10 +120,11 @@ class Stage:
                 await world.user.create(manifest, field_manager="user")
                 await world.settle(1)
                 continue
-            if field(live, "model.source.uri") != field(manifest, "model.source.uri"):
-                self._switched_awake[name] = bool(world.replicas(name))
             generation = live["metadata"]["generation"] + (live["spec"] != manifest["spec"])
             metadata = {"labels": manifest["metadata"].get("labels", {}), "generation": generation}
+            former = annotations_of(self._versions[-1][name])
+            others = {key: value for key, value in annotations_of(live).items() if key not in former}
+            metadata["annotations"] = others | annotations_of(manifest)
             world.state.put(resource, live["metadata"] | metadata, spec=manifest["spec"])
         if self._has_faults and self._checked < len(self._versions):
             self._unseen.add(len(self._versions) - 1)
@@ -175,6 +151,16 @@ class Stage:
         variants = [edited if each is entry else each for each in field(service, "variants")]
         await self.edit(name, {"variants": variants})
 
+    async def delete_gateway(self) -> None:
+        manifests = dict(self._versions[-1])
+        resource = self._world.server.resource_of(manifests.pop(GATEWAY))
+        await self._world.user.delete(resource, NAMESPACE, GATEWAY)
+        await self.apply(manifests)
+
+    async def stop(self, name: str) -> None:
+        """Do as `noctaya stop` does."""
+        await self.edit(name, {f"annotations.{names.ANNOTATION_STOP}": timestamp()})
+
     async def undo(self) -> None:
         """Apply the manifests that the story began with."""
         await self.apply(self._versions[0])
@@ -186,14 +172,14 @@ class Stage:
     async def leave(self) -> None:
         world = self._world
         await asyncio.gather(*self._sent)
-        world.state.store.listeners.remove(self._watch_pods)
+        world.state.store.listeners.remove(self._witness)
         self.record.replicas = {name: world.replicas(name, ever=True) for name in self._services}
+        self.record.gpu_seconds = {name: world.gpu_seconds(name) for name in self._services}
         for name, manifest in reversed(self._versions[-1].items()):
             namespace = manifest["metadata"].get("namespace", "")
             await world.user.delete(world.server.resource_of(manifest), namespace, name)
         await world.settle(RECOVERY)
-        stored = [obj for _, _, obj in world.state.store.everything()]
-        self.record.left_behind = [obj for obj in stored if _is_noctayas(obj)]
+        self.record.left_behind = self._objects()
         self.record.deliveries.update(each.body["user"] for each in world.received if "user" in each.body)
 
     # Clients
@@ -221,16 +207,18 @@ class Stage:
         world = self._world
         user = str(next(world.state.numbers))
         sent_at = monotonic()
-        is_asleep = _sleeps_well(world.status(name))
+        is_asleep = sleeps_well(world.status(name))
         answer = await world.ask(
             name, model=model, key=self._key(name), user=user, seconds=seconds, patience=PATIENCE
         )
         if self._trace:
             note(f"{model or name} answers {answer}")
         pod = next((each.pod for each in world.received if each.body.get("user") == user), None)
+        if pod and any(engine.defect for engine in engines_in(pod)):
+            self.record.defective.add(pod)
         self.record.requests.append(
             Request(
-                step=self.step,
+                step=self.record.step,
                 name=name,
                 model=model,
                 sent_at=sent_at,
@@ -247,166 +235,33 @@ class Stage:
         reported = key_in(self._world.status(name).get("authentication", {}).get("secretRef"))
         return reported if reported in possible else max(possible)
 
-    # Faults
-
-    def _hurt(self, *, destroys: bool = False) -> World:
-        self.record.faults.append(Fault(self._taking, destroys, monotonic()))
-        self._is_calm = False
-        self._has_faults = True
-        return self._world
-
-    def lose(self, kind: str, service: str) -> None:
-        """Somebody deletes a service's objects of one kind."""
-        state = self._hurt(destroys=True).state
-        for resource, key, _ in state.store.everything():
-            if resource.kind == kind and key.name.startswith(service):
-                if resource == PODS:
-                    state.delete_pod(state.pods[key])
-                else:
-                    state.remove(resource, key)
-
-    def lose_secret(self, name: str) -> None:
-        self._hurt().state.remove(SECRET_OBJECTS, Key(NAMESPACE, name))
-
-    def lose_node(self, index: int) -> None:
-        nodes = list(self._world.state.nodes)
-        self._hurt(destroys=True).set_node(nodes[index % len(nodes)], up=False)
-
-    def outage(self, what: str) -> None:
-        self._hurt().set_outage(what, down=True)
-
-    def fail_starts(self, times: int) -> None:
-        self._hurt().fail_starts(times)
-
-    def crash(self, name: str) -> None:
-        self._hurt(destroys=True).crash_engines(name)
-
-    def api_errors(self, verb: str, status: int, times: int) -> None:
-        self._hurt().server.faults.fail(verb=verb, status=status, times=times)
-
-    def late_watch(self, kind: str, seconds: float) -> None:
-        self._hurt().delay_watches(kind, seconds)
-
-    async def kill_operator(self, seconds: float) -> None:
-        """The story goes on, and another operator starts after so many seconds."""
-
-        async def restart() -> None:
-            await self.pause(seconds)
-            self._world.start()
-
-        if self._restart is None or self._restart.done():
-            await self._hurt().stop()
-            self._restart = self._world.state.spawn(restart())
-
-    async def _heal(self) -> None:
-        """Let the faults do their work for a while, and then end them."""
-        world = self._world
-        if not self._has_faults:
-            return
-        await self.pause(SETTLING)
-        world.server.faults.clear()
-        world.fail_starts(0)
-        furnish(world)
-        for what in ("hub", "registry", "keda"):
-            world.set_outage(what, down=False)
-        for name in world.state.nodes:
-            world.set_node(name, up=True)
-        if self._restart is not None:
-            await self._restart
-        for fault in self.record.faults:
-            fault.ended_at = min(fault.ended_at, monotonic())
-        self._has_faults = False
-        self._disturbed_at = monotonic()
-
-    # Damage
-
-    def damage(self, name: str, how: str) -> None:
-        """`how` is a method of `Cache`."""
-        loses_the_claim = how == "lose_claim"
-        cache = self._hurt(destroys=loses_the_claim).cache(name)
-        getattr(cache, how)()
-        # A rented node takes its folders with it.
-        is_rented = not any(node.startswith("gpu") for node in self._world.state.nodes)
-        self._patched[name] = (monotonic(), 0 if loses_the_claim or is_rented else len(cache.patches()))
-
-    def break_gpu(self, name: str) -> None:
-        """The node on which a service ran last starts no engine any more."""
-        self._hurt()
-        for start in self.record.starts_of(name)[-1:]:
-            start.pod.node.has_broken_gpus = True
-
-    def push(self, name: str, quality: str) -> None:
-        """The source of a service gets a `good` or a `bad` commit."""
-        outside = self._hurt().outside
-        source = field(self._versions[-1][name], "model.source.uri")
-        if source not in outside.sources:
-            return
-        defect = outside.sources[source].defect
-        if quality == "bad":
-            self._spoilt.setdefault(source, defect)
-            defect = Defect.CRASHES_AT_START
-        outside.push(source, defect)
-
-    def drop_commits(self) -> None:
-        self._hurt().outside.history.clear()
-
-    def _mend(self) -> None:
-        """Broken GPUs are replaced, and bad commits are reverted."""
-        broken = [node for node in self._world.state.nodes.values() if node.has_broken_gpus]
-        if broken or self._spoilt:
-            self._hurt()  # a service may need time to notice
-        for node in broken:
-            node.has_broken_gpus = False
-        while self._spoilt:
-            self._world.outside.push(*self._spoilt.popitem())
-
     # Observations
 
-    def _watch_as_helm(self, change: Change) -> None:
-        runtime = change.new
-        if change.resource != INFERENCE_RUNTIMES or not _looks_done(runtime):
-            return
-        for service in filter(_looks_done, self._world.state.store.all(LLM_SERVICES)):
-            update = service["status"].get("update", {})
-            if (field(service, "updatePolicy"), update.get("state")) != ("Verify", "Verified"):
-                continue
-            good = update["lastGood"]
-            if good["runtime"] == change.key.name and good["image"] != field(runtime, "container.image"):
-                self.record.early_successes.setdefault(service["metadata"]["name"], self.step)
+    async def look(self) -> None:
+        """Read each status beside the Pods that are really ready, unless those have just changed."""
+        world = self._world
+        before = {name: world.ready(name) for name in self._services}
+        await self.pause(LAG)
+        for name, ready in before.items():
+            is_steady = ready == world.ready(name)
+            service = world.the(LLM_SERVICES, name)
+            self.record.looks.append(
+                Look(self.record.step, monotonic(), service, len(ready) if is_steady else None)
+            )
 
-    def _watch_services(self, change: Change) -> None:
-        if change.resource != LLM_SERVICES or change.new is None:
-            return
-        if condition(change.new, "Degraded").get("status") == "True":
-            self._degraded.add(change.key.name)
+    async def _end_faults(self) -> None:
+        """Let the faults do their work for a while, and then end them."""
+        if self._has_faults:
+            await self.pause(SETTLING - LAG)
+            await self.look()
+            await self._heal()
 
-    def _watch_pods(self, change: Change) -> None:
-        state = self._world.state
-        pod = state.pods.get(change.key) if change.resource == PODS else None
-        if pod is None or condition(pod.stored, "Ready").get("status") != "True":
-            return
-        if _has_a_defect(pod):
-            self.record.defective.add(pod)
-        if not pod.is_leaving or "deletionTimestamp" in change.old["metadata"]:
-            return
-        if pod.stored["metadata"]["ownerReferences"][0]["kind"] != "ReplicaSet":
-            return
-        owners = [each for each in state.store.all(DEPLOYMENTS) if each["metadata"]["uid"] == pod.owner]
-        others = [each for each in state.pods.values() if each.owner == pod.owner and each.is_active]
-        stop = Stop(
-            step=self.step,
-            at=monotonic(),
-            name=pod.labels.get(names.LABEL_LLMSERVICE, ""),
-            pod=pod,
-            is_wanted=any(field(each, "replicas", 1) for each in owners),
-            running=[each for each in others if names.CONTAINER_SERVING in each.containers],
-            ready=[each for each in others if each.is_ready],
-        )
-        self.record.stops.append(stop)
+    def _objects(self) -> list[Object]:
+        return [obj for _, _, obj in self._world.state.store.everything() if is_noctayas(obj)]
 
     async def check(self) -> None:
         """End the faults, and visit each service."""
-        await self._heal()
+        await self._end_faults()
         await self.pause(SETTLING)
         for name in self._services:
             self.record.visits.append(await self._visit(name))
@@ -429,10 +284,11 @@ class Stage:
         holders = [other for other in self._services if any(map(_holds_a_gpu, world.replicas(other)))]
         sources = world.files("models")
         return Visit(
-            step=self.step,
+            step=self.record.step,
             at=monotonic(),
             last_start=next(reversed(self.record.starts_of(name)), None),
-            has_another_node=self._has_another_node(name),
+            has_another_node=self._has_another_node(),
+            objects=self._objects(),
             patched=self._patched.get(name, (0, 0)),
             patches=world.cache(name).patches(),
             changed_sources=[
@@ -481,10 +337,8 @@ class Stage:
         width = outside.sources[base.source].width
         return all(each.width == width and not each.is_broken for each in versions)
 
-    def _has_another_node(self, name: str) -> bool:
+    def _has_another_node(self) -> bool:
         state = self._world.state
-        if any(disk.node for disk in self._world.cache(name).disks):
-            return False
         working = [node for node in state.nodes.values() if node.gpus and not node.has_broken_gpus]
         return any(not any(map(_holds_a_gpu, state.pods_on(node))) for node in working)
 
@@ -503,23 +357,25 @@ class Stage:
     async def rest(self) -> None:
         """Leave the services alone for a long time."""
         world = self._world
-        await self._heal()
+        await self._end_faults()
         await asyncio.gather(*self._sent)
         await self.pause(COOLING)
         world.forget_requests()
-        self._degraded.clear()
         before = {name: world.gpu_seconds(name) for name in self._services}
-        await self.pause(REST)
+        await self.pause(REST - LAG)
+        await self.look()
         for name in self._services:
             writes = [each for each in world.writes() if each.name.startswith(name)]
+            pods = [pod for pod in world.state.pods.values() if pod.name.startswith(name)]
             rest = Rest(
-                step=self.step,
+                step=self.record.step,
                 name=name,
                 services=[each[name] for each in self._versions],
                 weights=self._weights(name),
                 adapters=world.cache(name).adapters(),
-                was_switched_awake=self._switched_awake.get(name, False),
-                was_degraded=name in self._degraded,
+                at=monotonic(),
+                objects=self._objects(),
+                notices={each for pod in pods for each in notices_on(pod.stored)},
                 gpu_seconds=world.gpu_seconds(name) - before[name],
                 writes=Counter(f"{each.resource.kind} {each.name}" for each in writes),
                 status=world.status(name),
@@ -531,28 +387,11 @@ class Stage:
         return [{file.source for file in disk.files.values() if file.weights} for disk in disks]
 
 
-def _sleeps_well(status: Object) -> bool:
+def sleeps_well(status: Object) -> bool:
     if status.get("update", {}).get("state", "Verified") != "Verified":
         return False
     return status.get("phase") == "ScaledToZero"
 
 
-def _has_a_defect(pod: Pod) -> bool:
-    servers = [server for container in pod.containers.values() for server in container.servers.values()]
-    return any(isinstance(server, Engine) and server.defect for server in servers)
-
-
-def _looks_done(obj: Object | None) -> bool:
-    """Read an object as Helm, Flux and Argo CD do."""
-    if obj is None or obj.get("status", {}).get("observedGeneration") != obj["metadata"]["generation"]:
-        return False
-    return all(condition(obj, kind).get("status") != "True" for kind in ("Reconciling", "Stalled"))
-
-
 def _holds_a_gpu(pod: Pod) -> bool:
     return bool(pod.node and pod.requests[GPU])
-
-
-def _is_noctayas(obj: Object) -> bool:
-    is_managed = obj["metadata"].get("labels", {}).get(names.LABEL_MANAGED_BY) == names.MANAGED_BY
-    return is_managed or obj["apiVersion"].startswith(names.GROUP)

@@ -9,7 +9,7 @@ from noctaya_operator.kube.objects import Object
 
 from world.outside import Outside
 from world.search.cases import answers_as_written
-from world.search.manifests import SERVICES, adapters_of, field
+from world.search.manifests import SERVICES, adapters_of
 from world.search.record import Broken, Record, Request, Rest, VariantVisit, Visit
 
 Findings = Iterator[tuple[str, object]]
@@ -54,8 +54,6 @@ def answers_as_reported(visit: Visit, variant: VariantVisit) -> Findings:
     """Once the faults have ended and the model answers, so does each good adapter, in its newest version."""
     answer = variant.answer
     entry = adapters_of(visit.service).get(variant.name)
-    if spec_is_refused(visit):
-        return
     if entry is None:
         if answer.ok:
             yield "3. a removed adapter answers", answer
@@ -72,11 +70,6 @@ def answers_as_reported(visit: Visit, variant: VariantVisit) -> Findings:
 # The exceptions
 
 
-def spec_is_refused(visit: Visit) -> bool:
-    """A spec that is refused is not applied in part. The status says that it is refused."""
-    return visit.status.get("phase") == "Degraded" and visit.update.get("state") != "RolledBack"
-
-
 def name_is_taken(visit: Visit, variant: VariantVisit) -> bool:
     """An older model behind your LLMGateway has a variant of this name, and the status says so."""
     older = SERVICES[0]
@@ -86,12 +79,8 @@ def name_is_taken(visit: Visit, variant: VariantVisit) -> bool:
 
 
 def folders_may_be_needed(rest: Rest) -> bool:
-    """A replica still runs, an update has not served, or you have left that cache."""
-    if rest.gpu_seconds or rest.was_degraded or rest.status.get("phase") != "ScaledToZero":
-        return True
-    if rest.status.get("update", {}).get("state", "Verified") != "Verified":
-        return True
-    return any(field(each, "cache") != field(rest.services[-1], "cache") for each in rest.services)
+    """A replica still reads them, or your update policy may need them for the way back."""
+    return bool(rest.gpu_seconds) or rest.status.get("update", {}).get("state", "Verified") != "Verified"
 
 
 def _is_as_written(variant: VariantVisit, entry: Object) -> bool:

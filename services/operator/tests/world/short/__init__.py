@@ -1,0 +1,1 @@
+"""The short stories: each edit and each fault alone, asleep and awake, and their pairs."""

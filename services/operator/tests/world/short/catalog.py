@@ -1,0 +1,436 @@
+"""All edits and faults, each in the setup where it matters."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from noctaya_api import names
+from samples import OCI
+
+from world.search.edits import DAY, HOURS, mounting, variants
+from world.search.manifests import GATEWAY, KEEP
+from world.short import settings
+from world.short.incident import (
+    ASLEEP,
+    AWAKE,
+    Incident,
+    Setup,
+    damage,
+    gateway,
+    image,
+    runtime,
+    service,
+    weights,
+)
+
+_ENGINE = {"lifecycle.preStopDrain": True, "lifecycle.engineDrains": True, "podSecurity.level": "restricted"}
+_PREWARMED = {"cache.prewarm": True, "cache.replace": True, "cache.kernels": True}
+_GUARDED = _PREWARMED | {"updatePolicy": "Rollback"}
+_USUAL = {"engine": _ENGINE, "chat": _GUARDED}
+_SELECTED = {"labels.gateway": GATEWAY}
+_SCALING = {"scaling.max": 2, "scaling.target": 1}
+_TRUSTING = {"runtime.argsOverride": ["--trust-remote-code"]}
+_REFUSED = {"runtime.name": "none"}
+_RETRY = f"annotations.{names.ANNOTATION_RETRY_UPDATE}"
+
+_CUT = "a running answer ends with its engine"
+_NO_GPU = "no GPU works"
+_NO_WAY_BACK = "the edit can't work, and its owner allows no rollback"
+_NO_WEIGHTS = "the weights are nowhere to be had"
+_SLEEPS = "its owner keeps it asleep"
+_TAKEN = "the owner lets another model keep the only GPU"
+_NO_KEYS = "the keys that its owner asks for don't exist"
+
+_NEW_IMAGE = Incident("new image", image("2"))
+_NEW_WEIGHTS = Incident("new weights", weights("new"))
+_CRASHING_IMAGE = Incident("crashing image", image("crashes"), cause="exit code 1|initialization failed")
+_MISSING_IMAGE = Incident("missing image", image("none"), cause="engine:none")
+_FAILING_IMAGE = Incident("image that answers 500", image("500"), cause="500")
+_MISSING_WEIGHTS = Incident("missing weights", weights("none"), cause="org/none")
+_TOO_LARGE = Incident("too many GPUs", service({"resources.accelerators": 2}), cause="gpu|Kueue")
+_LOST_NODE = Incident("node down", [("lose_node", 0), ("pause", 60)], unanswered=_CUT, lasts=600)
+_REMOVED_NODE = Incident("node removed", [("remove_node", "chat")], unanswered=_CUT)
+_BROKEN_GPU = Incident("broken GPU", [("break_gpu", "chat")], states=(ASLEEP,))
+_CUT_WEIGHTS = Incident("cut weights", damage("cut_weights"), restarts=False)
+_UNLUCKY_UPDATE = Incident("update whose first start fails", [("fail_starts", 1), *image("2")], lasts=1200)
+_LOAD = [("send", "chat", 200)] * 3
+
+
+def _asleep(incident: Incident) -> Incident:
+    """For an incident that another setup plays in both states."""
+    return replace(incident, states=(ASLEEP,))
+
+
+def _awake(incident: Incident) -> Incident:
+    return replace(incident, states=(AWAKE,))
+
+
+def _unasked(incident: Incident) -> Incident:
+    """Leave the operator the time to act before any request comes."""
+    return replace(incident, steps=[*incident.steps, ("pause", 240), ("look",)])
+
+
+_GOOD_UPDATES = [
+    _NEW_IMAGE,
+    _NEW_WEIGHTS,
+    Incident("weights in a bucket", service(settings.OF_THE_SOURCE)),
+    Incident("weights in a registry", service({"model.source": {"uri": OCI, "allowTags": True}})),
+    Incident("weights on a volume", service({"model.source": {"uri": "pvc://models/new"}})),
+    Incident("settings of the service's Pod", service(settings.OF_THE_SERVICES_POD)),
+    Incident("settings of the runtime's Pod", runtime(settings.OF_THE_RUNTIMES_POD)),
+    Incident("private image", [*service({"imagePullSecrets": [{"name": "registry"}]}), *image("private")]),
+    Incident("edit taken back", [*weights("new"), ("pause", 10), ("take_back",)]),
+]
+_BAD_UPDATES = [
+    _CRASHING_IMAGE,
+    _MISSING_IMAGE,
+    _FAILING_IMAGE,
+    _MISSING_WEIGHTS,
+    _TOO_LARGE,
+    Incident("image that never loads", image("hangs"), cause="activationTimeout"),
+    Incident("image that never answers", image("mute"), cause="test request"),
+    Incident("image that fills the disk", image("fills-disk"), cause="ephemeral-storage"),
+    Incident("unknown flag", service({"runtime.argsOverride": ["--max-modle-len"]}), cause="exit code 2"),
+    Incident("too little memory", service({"resources.memory": "256Mi"}), cause="out of memory"),
+    Incident(
+        "missing ConfigMap", runtime({"podTemplate": mounting(configMap={"name": "none"})}), cause='"none"'
+    ),
+    Incident("missing runtime", service({"runtime.name": "none"}), cause="none"),
+    Incident("weights that kill the engine", weights("deadly"), cause="test request"),
+    Incident("weights without their token", weights("gated"), cause="credentials"),
+    Incident("weights too large for the cache", weights("large"), cause="cache.size"),
+]
+_DAMAGE = [
+    _CUT_WEIGHTS,
+    Incident("emptied cache and a bad commit", [("push", "chat", "bad"), *damage("empty")], restarts=False),
+    Incident(
+        "deleted weights and commit", [("push", "chat", "good"), ("drop_commits",), *damage("delete_weights")]
+    ),
+    Incident("rotten weights beside a patch", [*damage("patch"), *damage("rot_weights")], restarts=False),
+    Incident("cut kernels", damage("cut_kernels"), restarts=False),
+    Incident("lost PVC", damage("lose_claim")),
+]
+_FAULTS = [
+    Incident("lost Pods", [("lose", "Pod", "chat"), ("pause", 30)]),
+    Incident("lost Deployments", [("lose", "Deployment", "chat"), ("pause", 30)]),
+    Incident("lost Services", [("lose", "Service", "chat"), ("pause", 10)], restarts=False),
+    Incident("lost ScaledObject", [("lose", "ScaledObject", "chat")], restarts=False),
+    Incident("lost Job", [("lose", "Job", "chat")], restarts=False),
+    Incident("Service edited by hand", [("tamper", "chat-backend")], restarts=False),
+    Incident("hub and registry down", [("outage", "hub"), ("outage", "registry")], restarts=False),
+    Incident("KEDA down", [("outage", "keda"), ("pause", 5)], restarts=False),
+    Incident("operator down", [("kill_operator", 60)], restarts=False),
+    Incident("one start fails", [("fail_starts", 1)], states=(ASLEEP,)),
+    Incident("crash", [("crash", "chat")], unanswered=_CUT, states=(AWAKE,)),
+    replace(_LOST_NODE, cause="NodeLost.*gpu-1", unanswered=_NO_GPU),
+    replace(_BROKEN_GPU, cause="node gpu-1.*accelerator", unanswered=_NO_GPU),
+]
+_TROUBLED_UPDATES = [
+    _UNLUCKY_UPDATE,
+    _asleep(
+        Incident(
+            "update that fails twice",
+            [*image("crashes"), ("ask", "chat"), ("pause", 2400)],
+            cause="exit code 1",
+        )
+    ),
+    Incident(
+        "update while the hub is down", [("outage", "hub"), *weights("new"), ("pause", 3600), ("rest",)]
+    ),
+    Incident("update while writes fail", [("api_errors", "patch", 500, 5), *image("2")]),
+    Incident("update with a late watch", [("late_watch", "Pod", 90), *image("2")]),
+    _asleep(
+        Incident(
+            "update tried again by hand", [*_UNLUCKY_UPDATE.steps, ("ask", "chat"), *service({_RETRY: "1"})]
+        )
+    ),
+]
+_BESIDE_THE_ENGINE = [
+    Incident("settings of the endpoint", service(settings.OF_THE_ENDPOINT), restarts=False),
+    Incident("settings of scaling", service(settings.OF_SCALING), restarts=False),
+    Incident("settings of the cache", service(settings.OF_THE_CACHE), restarts=False),
+    Incident("settings beside the Pod", runtime(settings.BESIDE_THE_RUNTIMES_POD), restarts=False),
+    Incident("policy removed", service({"updatePolicy": "Replace"}), restarts=False),
+    Incident("minimum", service({"scaling.min": 1}), restarts=False),
+    Incident("kept warm", service({"scaling.keepWarm": "20m"}), restarts=False),
+    Incident("schedule", service({"scaling.schedules": [HOURS | {"min": 1}]}), restarts=False),
+    Incident(
+        "schedule for sleep", service({"scaling.schedules": [DAY | {"asleep": True}]}), unanswered=_SLEEPS
+    ),
+    _asleep(
+        Incident("kept awake for a time", service({KEEP: "awake until 2026-11-30T08:28:00Z"}), restarts=False)
+    ),
+    _awake(Incident("kept awake", service({KEEP: "awake"}), restarts=False)),
+    Incident("kept asleep and released", [*service({KEEP: "asleep"}), ("pause", 120), ("look",), ("undo",)]),
+    _awake(Incident("stopped", [("stop", "chat"), ("pause", 150), ("look",)])),
+]
+_WITHOUT_A_POLICY = [
+    _NEW_IMAGE,
+    _NEW_WEIGHTS,
+    replace(_CRASHING_IMAGE, unanswered=_NO_WAY_BACK),
+    _asleep(replace(_MISSING_IMAGE, unanswered=_NO_WAY_BACK)),
+    _asleep(replace(_FAILING_IMAGE, unanswered=_NO_WAY_BACK)),
+    _asleep(_CUT_WEIGHTS),
+    _asleep(
+        Incident(
+            "mistake corrected",
+            [*image("crashes"), ("ask", "chat"), ("undo",), ("pause", 30)],
+            unanswered=_NO_WAY_BACK,
+        )
+    ),
+    Incident(
+        "new weights without consent",
+        service({"cache.replace": False, "model.source.uri": "hf://org/new"}),
+        cause="cache.replace",
+    ),
+    Incident("shared storage", service({"cache.strategy": "SharedPVC", "cache.storageClassName": "shared"})),
+    Incident("shared claim", service({"cache.strategy": "SharedPVC", "cache.claimName": "models"})),
+    Incident("cache for each replica", service({"cache": {"strategy": "PerReplica", "replace": True}})),
+    Incident(
+        "runtime by vendor",
+        [
+            ("edit", "spare", {"vendor": "amd", "accelerator.resourceName": "amd.com/gpu"}),
+            *service({"runtime": {"selector": {"vendor": ["nvidia"]}}}),
+        ],
+        restarts=False,
+    ),
+    Incident("room for two replicas", service(_SCALING)),
+    _asleep(Incident("reserved field", service({"model": {"catalogRef": "model"}}), cause="catalogRef")),
+    Incident(
+        "replica replaced that never turned ready",
+        [*runtime({"health.readiness.httpGet.port": 9}), ("send", "chat", 280), ("pause", 60), ("undo",)],
+        unanswered="the answer outlasts the drain that its owner allows",
+        states=(ASLEEP,),
+    ),
+    Incident("policy added", service({"updatePolicy": "Verify"}), restarts=False),
+    Incident(
+        "cold requests rejected",
+        [*service({"endpoint.coldStart.mode": "reject"}), ("pause", 30)],
+        unanswered="its owner has them rejected",
+    ),
+    _asleep(
+        Incident(
+            "lost weights while the hub is down",
+            [("outage", "hub"), *damage("empty")],
+            cause="PrewarmFailed",
+            unanswered=_NO_WEIGHTS,
+            lasts=900,
+        )
+    ),
+    Incident("engine begins to answer 500", [("spoil_engine", "chat", "ANSWERS_500")], states=(AWAKE,)),
+    Incident("engine hangs", [("spoil_engine", "chat", "NEVER_ANSWERS")], states=(AWAKE,)),
+]
+_ACCESS = [
+    Incident(
+        "new keys", [*service({"endpoint.authentication": settings.NEW_KEYS}), ("pause", 30)], restarts=False
+    ),
+    Incident("made public", [*service({"endpoint": {"public": True}}), ("pause", 30)], restarts=False),
+    Incident(
+        "misspelt key",
+        service({"endpoint.authentication.secretRef.key": "keyz"}),
+        cause="keyz",
+        unanswered=_NO_KEYS,
+    ),
+    Incident("lost Secret", [("lose_secret", "keys")], restarts=False),
+    Incident(
+        "key and name of the engine",
+        service(
+            {"endpoint.engineKeyRef": settings.NEW_KEYS["secretRef"], "model.servedNames": ["org/model"]}
+        ),
+    ),
+    Incident(
+        "trust withdrawn by a bad edit",
+        service({"runtime.argsOverride": ["--max-modle-len"]}),
+        cause="no rollback",
+        unanswered=_NO_WAY_BACK,
+    ),
+    _asleep(
+        Incident(
+            "trust withdrawn by a refused edit",
+            service(_REFUSED | {"runtime.argsOverride": None}),
+            cause="none",
+        )
+    ),
+    Incident(
+        "confined to no node",
+        runtime({"accelerator.nodeSelector": {"pool": "none"}}),
+        cause="node",
+        unanswered=_NO_WAY_BACK,
+    ),
+]
+_OTHER_SERVICES = {
+    "matchLabels": {"gateway": GATEWAY},
+    "matchExpressions": [{"key": "tier", "operator": "Exists"}],
+}
+_BEHIND_A_GATEWAY = [
+    Incident("new keys", [*gateway({"authentication": settings.NEW_KEYS}), ("pause", 90)], restarts=False),
+    Incident("settings of the gateway", gateway(settings.OF_THE_GATEWAY), restarts=False),
+    Incident("no longer selected", gateway({"serviceSelector": _OTHER_SERVICES}), restarts=False),
+    Incident(
+        "leaves and comes back", [*service({"labels.gateway": None}), ("check",), ("undo",)], restarts=False
+    ),
+    Incident("gateway deleted", [("delete_gateway",)], restarts=False),
+    _asleep(_FAILING_IMAGE),
+]
+_TURNS = [
+    Incident("both are asked", [("send", "code", 200), ("pause", 40), ("look",)]),
+    Incident("settings of turns", [*service(settings.OF_TURNS), ("send", "code", 100)]),
+    _asleep(
+        Incident(
+            "rival takes no turns",
+            [("edit", "code", {"scaling.turns": False}), ("ask", "code")],
+            unanswered=_TAKEN,
+        )
+    ),
+    _asleep(
+        Incident(
+            "rival is kept awake", [("edit", "code", {"scaling.min": 1}), ("pause", 60)], unanswered=_TAKEN
+        )
+    ),
+    _asleep(
+        Incident(
+            "rival is kept warm",
+            [("edit", "code", {"scaling.keepWarm": "1h"}), ("ask", "code"), ("pause", 600)],
+        )
+    ),
+    Incident("fallback", [*service(settings.OF_THE_FALLBACK), ("ask", "code")]),
+]
+_ADAPTERS = [
+    Incident("adapters swapped", service({"variants": variants(sql="law", law="sql")})),
+    Incident("adapter removed", service({"variants": variants(sql="sql")})),
+    Incident("adapter of a larger rank", [("retrain", "chat", "sql", "larger")]),
+    Incident("broken adapter", [("retrain", "chat", "sql", "broken")], restarts=False),
+    _asleep(
+        Incident("base that they don't fit", weights("other"), unanswered="no adapter fits the new base")
+    ),
+    _asleep(
+        Incident(
+            "adapter removed by a refused edit",
+            service(_REFUSED | {"updatePolicy": None, "variants": variants(sql="sql")}),
+            cause="none",
+        )
+    ),
+]
+_ON_TWO_NODES = [
+    _LOST_NODE,
+    _BROKEN_GPU,
+    _awake(_NEW_WEIGHTS),
+]
+_ON_TWO_GPUS = [
+    _unasked(_NEW_IMAGE),
+    _unasked(_FAILING_IMAGE),
+    _asleep(_unasked(_NEW_WEIGHTS)),
+    Incident("load", [*_LOAD, ("pause", 120), ("look",)]),
+    Incident(
+        "time slices",
+        [*runtime({"accelerator.sharing": {"timeSliced": True, "deviceMemory": "24Gi"}}), *image("2")],
+    ),
+]
+_ONE_FAILS = Incident(
+    "one of them answers 500",
+    [("spoil_engine", "chat", "ANSWERS_500"), *[("send", "chat", 5), ("send", "chat", 5), ("pause", 20)] * 6],
+    unanswered="only failed requests show the fault",
+    states=(AWAKE,),
+)
+_SHARE = Incident(
+    "larger share",
+    [
+        *runtime({"accelerator.sharing.method": "HAMi", "accelerator.sharing.memoryFactor": 1}),
+        *service({"resources.fraction": {"memory": "12Gi", "cores": 50}}),
+    ],
+)
+_QUEUE = Incident(
+    "missing queue",
+    runtime({"accelerator.scheduler": {"name": "volcano", "queue": "none"}}),
+    cause="queue",
+    unanswered=_NO_WAY_BACK,
+)
+_PINNED = _GUARDED | {"scaling.min": 1}
+_CONTESTED = Incident(
+    "update while a rival waits",
+    service({"resources.cpu": "2"}),
+    cause="another model",
+    unanswered=_TAKEN,
+    states=(AWAKE,),
+)
+_STRANDED = replace(_REMOVED_NODE, steps=[*service({"cache.replaceStranded": True}), *_REMOVED_NODE.steps])
+
+SETUPS = [
+    Setup(
+        "Rollback",
+        "one GPU",
+        _USUAL,
+        [*_DAMAGE, *_FAULTS, *_GOOD_UPDATES, *_BAD_UPDATES, *_TROUBLED_UPDATES, *_BESIDE_THE_ENGINE],
+        kinds=(_DAMAGE, _FAULTS + _BESIDE_THE_ENGINE, _GOOD_UPDATES + _BAD_UPDATES),
+    ),
+    Setup("Replace", "one GPU", _USUAL | {"chat": _PREWARMED}, _WITHOUT_A_POLICY),
+    Setup(
+        "Verify",
+        "two GPUs",
+        _USUAL | {"chat": _PREWARMED | _SCALING | {"updatePolicy": "Verify"}},
+        _ON_TWO_GPUS,
+    ),
+    Setup(
+        "access",
+        "one GPU",
+        _USUAL | {"chat": _GUARDED | _TRUSTING | {"endpoint.authentication": settings.KEYS}},
+        _ACCESS,
+    ),
+    Setup(
+        "LLMGateway",
+        "one GPU",
+        _USUAL | {GATEWAY: {"authentication": settings.KEYS}, "chat": _GUARDED | _SELECTED},
+        _BEHIND_A_GATEWAY,
+    ),
+    Setup(
+        "turns",
+        "one GPU",
+        {GATEWAY: {}, "chat": _SELECTED, "code": _SELECTED | {"model.source.uri": "hf://org/other"}},
+        _TURNS,
+    ),
+    Setup(
+        "adapters",
+        "one GPU",
+        _USUAL | {"chat": _GUARDED | {"variants": variants(sql="sql", law="law")}},
+        _ADAPTERS,
+    ),
+    Setup("network disks", "two nodes", _USUAL, _ON_TWO_NODES),
+    Setup(
+        "local disks",
+        "two nodes with disks",
+        _USUAL,
+        [_STRANDED, _BROKEN_GPU, _asleep(replace(_LOST_NODE, unanswered=""))],
+    ),
+    Setup(
+        "HostPath", "two nodes", {"chat": _GUARDED | {"cache.strategy": "HostPath"}}, [_asleep(_REMOVED_NODE)]
+    ),
+    Setup(
+        "PerReplica",
+        "two nodes",
+        {"chat": {"cache.strategy": "PerReplica"}},
+        [_awake(_LOST_NODE), _asleep(replace(_MISSING_WEIGHTS, unanswered=_NO_WAY_BACK))],
+    ),
+    Setup(
+        "no prewarm",
+        "one GPU",
+        {"chat": {"updatePolicy": "Rollback", "cache.replace": True}},
+        [
+            _asleep(_NEW_WEIGHTS),
+            _asleep(Incident("new commit", [("push", "chat", "good")])),
+            Incident("prewarm turned on", service({"cache.prewarm": True})),
+        ],
+    ),
+    Setup("always awake", "one GPU", _USUAL | {"chat": _PINNED}, [_awake(_UNLUCKY_UPDATE)]),
+    Setup("two always awake", "one GPU", _USUAL | {"chat": _PINNED, "code": _PINNED}, [_CONTESTED]),
+    Setup(
+        "two replicas",
+        "two nodes",
+        _USUAL | {"chat": {"cache.strategy": "None", "scaling.min": 2, "scaling.max": 2}},
+        [_ONE_FAILS],
+    ),
+    Setup("rented GPUs", "rented GPUs", _USUAL, [_NEW_IMAGE]),
+    Setup("quota", "quota", _USUAL, [_awake(_NEW_IMAGE), _awake(_TOO_LARGE)]),
+    Setup("HAMi", "HAMi", _USUAL, [_SHARE]),
+    Setup("Kueue", "Kueue", _USUAL, [_awake(_NEW_IMAGE), _awake(_TOO_LARGE)]),
+    Setup("Volcano", "Volcano", _USUAL, [_awake(_NEW_IMAGE), _QUEUE]),
+]

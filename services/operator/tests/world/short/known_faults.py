@@ -1,0 +1,89 @@
+"""What Noctaya gets wrong today.
+
+An entry excuses only its rules in its stories. Once the fault is mended, they fail until the entry is gone.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from world.search.record import Broken
+
+
+@dataclass(frozen=True)
+class KnownFault:
+    what: str
+    stories: list[str]
+    rules: list[str]
+
+
+_UNANSWERED = "14. a request is not answered"
+
+KNOWN_FAULTS = [
+    KnownFault(
+        "The only replica is not replaced when it hangs or gives only errors.",
+        ["Replace: engine begins to answer 500, awake", "Replace: engine hangs, awake"],
+        [_UNANSWERED],
+    ),
+    KnownFault(
+        "Without a policy, the status stays green for an image that answers each of a few requests with 500.",
+        ["Replace: image that answers 500, asleep"],
+        ["4. the status is green without an answer", "16. no red status names the cause"],
+    ),
+    KnownFault(
+        "A model stays at the broken GPU beside its cache, although another node is free.",
+        ["local disks: broken GPU, asleep"],
+        ["1. a model no longer answers", _UNANSWERED],
+    ),
+    KnownFault(
+        "A model waits for the lost node of its cache, although another node is free.",
+        ["local disks: node down, asleep"],
+        [_UNANSWERED],
+    ),
+    KnownFault(
+        "Without a policy, new weights replace the gateway, which then refuses the requests that it holds.",
+        ["Replace: new weights, asleep"],
+        [_UNANSWERED],
+    ),
+    KnownFault(
+        "While a spec is refused, new Pods keep the access that it withdraws.",
+        ["access: trust withdrawn by a refused edit, asleep"],
+        ["3. a new Pod has access that was withdrawn"],
+    ),
+    KnownFault(
+        "While a spec is refused, the adapters that it removes stay on the disk.",
+        ["adapters: adapter removed by a refused edit, asleep"],
+        ["5. adapters are left on a disk"],
+    ),
+    KnownFault(
+        "Weights that the engine has downloaded are never deleted, even with cache.replace.",
+        ["no prewarm: new weights, asleep"],
+        ["5. weights are left on a disk"],
+    ),
+    KnownFault(
+        "An engine that downloads its own weights takes the newest commit, even under a policy.",
+        ["no prewarm: new commit, asleep"],
+        ["8. another commit replaces the one that served"],
+    ),
+    KnownFault(
+        "After one unlucky start, a good update of a model that never sleeps waits for a second GPU.",
+        ["always awake: update whose first start fails, awake"],
+        ["2. a good update is given up", "15. the status stays red", "15. a good edit doesn't arrive"],
+    ),
+    KnownFault(
+        "A good update is Degraded while its Pod waits for the old replica's share of a quota.",
+        ["quota: new image, awake", "HAMi: larger share, awake"],
+        ["15. a good edit turns the status red"],
+    ),
+]
+
+
+def known_rules(story: str) -> set[str]:
+    return {rule for fault in KNOWN_FAULTS if story in fault.stories for rule in fault.rules}
+
+
+def beyond_the_known(story: str, found: list[Broken]) -> list[Broken]:
+    known = known_rules(story)
+    mended = sorted(known - {each.rule for each in found})
+    outdated = [Broken("a known fault is mended, so delete its entry", None, "", rule) for rule in mended]
+    return [each for each in found if each.rule not in known] + outdated
