@@ -71,7 +71,7 @@ def paths_in(changes: Changes) -> Iterator[str]:
 
 def test_each_fault_happens_in_a_story() -> None:
     outside = Outside()
-    text = repr(STEPS_IN_USE)
+    text = repr([each.story for each in singles()])
     defects = {each.defect for name, each in (outside.images | outside.sources).items() if repr(name) in text}
 
     assert actions_of(Faults) <= {step[0] for step in STEPS_IN_USE}

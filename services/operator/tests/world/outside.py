@@ -84,6 +84,8 @@ def _images() -> dict[str, Image]:
         "example.com/engine:crashes": Image(defect=Defect.CRASHES_AT_START),
         "example.com/engine:hangs": Image(defect=Defect.NEVER_LOADS),
         "example.com/engine:500": Image(defect=Defect.ANSWERS_500),
+        "example.com/engine:fails-probes": Image(defect=Defect.FAILS_THE_PROBE),
+        "example.com/engine:ignores-probes": Image(defect=Defect.IGNORES_THE_PROBE),
         "example.com/engine:mute": Image(defect=Defect.NEVER_ANSWERS),
         "example.com/engine:fills-disk": Image(defect=Defect.FILLS_THE_DISK),
         "example.com/llamacpp:1": Image(family="llamacpp"),

@@ -9,6 +9,7 @@ from samples import OCI
 
 from world.search.edits import DAY, HOURS, mounting, variants
 from world.search.manifests import GATEWAY, KEEP
+from world.search.story import Changes
 from world.short import settings
 from world.short.incident import (
     ASLEEP,
@@ -354,6 +355,14 @@ _CONTESTED = Incident(
     states=(AWAKE,),
 )
 _STRANDED = replace(_REMOVED_NODE, steps=[*service({"cache.replaceStranded": True}), *_REMOVED_NODE.steps])
+_UNPROVABLE = Incident(
+    "more CPU", service({"resources.cpu": "2"}), cause="test request", lasts=300, states=(AWAKE,)
+)
+
+
+def _pinned_on(tag: str) -> dict[str, Changes]:
+    return {"engine": _ENGINE | {"container.image": f"example.com/engine:{tag}"}, "chat": _PINNED}
+
 
 SETUPS = [
     Setup(
@@ -427,6 +436,13 @@ SETUPS = [
         "two nodes",
         _USUAL | {"chat": {"cache.strategy": "None", "scaling.min": 2, "scaling.max": 2}},
         [_ONE_FAILS],
+    ),
+    Setup("engine that fails probes", "one GPU", _pinned_on("fails-probes"), [_UNPROVABLE]),
+    Setup(
+        "engine that ignores probes",
+        "one GPU",
+        _pinned_on("ignores-probes"),
+        [replace(_UNPROVABLE, lasts=7200)],
     ),
     Setup("rented GPUs", "rented GPUs", _USUAL, [_NEW_IMAGE]),
     Setup("quota", "quota", _USUAL, [_awake(_NEW_IMAGE), _awake(_TOO_LARGE)]),
