@@ -22,7 +22,7 @@ from noctaya_operator.facts.update_fit import (
 )
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.objects import Object, created_at, key_of
+from noctaya_operator.kube.objects import Object, condition_of, created_at, key_of, time_of
 from noctaya_operator.kube.pods import active, finished, node_of
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.caches import Caches, service_of
@@ -86,9 +86,13 @@ class UpdateFits:
         if key is None or key == key_of(service.service) or not service.plan.min_replicas:
             return False
         newest = max((created_at(own, service.now) for own in service.engines), default=service.now)
-        if created_at(pod, service.now) > newest - SAME_EDIT:
+        rival = self._caches.get(LLM_SERVICES, key) or {}
+        # An edit of a runtime also replaces a Pod that has waited for long.
+        ready = condition_of(rival, "Ready")
+        unready_since = time_of(ready.get("lastTransitionTime")) if ready.get("status") == "False" else None
+        if min(created_at(pod, service.now), unready_since or service.now) > newest - SAME_EDIT:
             return False
-        policy = policy_of(self._caches.get(LLM_SERVICES, key) or {}, service.now)
+        policy = policy_of(rival, service.now)
         running = sum(service_of(other) == key for other in placed)
         return policy is not None and running < max(policy.scaling.min, policy.awake)
 
