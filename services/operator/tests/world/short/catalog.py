@@ -354,6 +354,7 @@ _CONTESTED = Incident(
     unanswered=_TAKEN,
     states=(AWAKE,),
 )
+_SHARED_UPDATE = replace(_CONTESTED, name="new image for both", steps=image("2"))
 _STRANDED = replace(_REMOVED_NODE, steps=[*service({"cache.replaceStranded": True}), *_REMOVED_NODE.steps])
 _UNPROVABLE = Incident(
     "more CPU", service({"resources.cpu": "2"}), cause="test request", lasts=300, states=(AWAKE,)
@@ -430,7 +431,12 @@ SETUPS = [
         ],
     ),
     Setup("always awake", "one GPU", _USUAL | {"chat": _PINNED}, [_awake(_UNLUCKY_UPDATE)]),
-    Setup("two always awake", "one GPU", _USUAL | {"chat": _PINNED, "code": _PINNED}, [_CONTESTED]),
+    Setup(
+        "two always awake",
+        "one GPU",
+        _USUAL | {"chat": _PINNED, "code": _PINNED},
+        [_CONTESTED, _SHARED_UPDATE],
+    ),
     Setup(
         "two replicas",
         "two nodes",

@@ -75,6 +75,11 @@ KNOWN_FAULTS = [
         ["quota: new image, awake", "HAMi: larger share, awake"],
         ["15. a good edit turns the status red"],
     ),
+    KnownFault(
+        "The weights that a download has spared stay if the service gets a policy meanwhile.",
+        ["Replace: new weights + policy added, awake"],
+        ["5. weights are left on a disk"],
+    ),
 ]
 
 
