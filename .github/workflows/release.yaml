@@ -49,6 +49,9 @@ jobs:
       - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
       # Ubuntu may have promtool in a package of its own, on which this one depends.
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends prometheus
+      # Ubuntu gives user namespaces only to its own Podman, and the rootless build uses conda-forge's.
+      - if: matrix.group == 'images'
+        run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       # The runner has kind, which would be the default, but can't add nodes. The provider `host` needs root.
       - run: sudo env "PATH=$PATH" CI=true NOCTAYA_E2E_CLUSTER=host python3 dev test --release --group ${{ matrix.group }}
   images:
