@@ -14,7 +14,7 @@ from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.writes import Verb, Write
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of
-from noctaya_operator.kube.pods import active, container_status, state_of
+from noctaya_operator.kube.pods import INIT, active, container_statuses, state_of
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.object_names import ObjectRef
 
@@ -38,8 +38,10 @@ def route_pulls(pods: Sequence[Object]) -> Iterator[Write]:
 
 
 def _failed_pulls(pod: Object) -> int:
-    status = container_status(pod, names.CONTAINER_PULL_OCI_MODEL)
-    latest = "lastState" if state_of(status, "waiting") else "state"
-    ended = state_of(status, "terminated", latest) or {}
-    has_failed = bool(ended.get("exitCode"))
-    return int(status.get("restartCount") or 0) + has_failed
+    for status in container_statuses(pod, INIT):
+        if status.get("name") == names.CONTAINER_PULL_OCI_MODEL:
+            latest = "lastState" if state_of(status, "waiting") else "state"
+            ended = state_of(status, "terminated", latest) or {}
+            has_failed = bool(ended.get("exitCode"))
+            return int(status.get("restartCount") or 0) + has_failed
+    return 0
