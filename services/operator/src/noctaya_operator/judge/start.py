@@ -215,7 +215,7 @@ def _refusals(facts: Facts, stamp: str, forecast: PodRefusal | None) -> Iterator
     has_replica = any(map(is_ready, facts.engines))
     if forecast and forecast.part == ENGINE and (forecast.blocks or has_replica):
         yield Failure(forecast.reason, forecast.message, may_pass=True)
-    denial = _denial(facts)
+    denial = replica_failure(facts.deployment or {})
     if denial and not is_quota_full(denial):
         reason, cause = refusal(denial)
         yield Failure(reason, f"the new Pod can't be created: {cause}", may_pass=True, grace=CONTROLLER_DELAY)
@@ -231,7 +231,8 @@ def _without_node(facts: Facts, turns: TurnOrders) -> Waiting | Impossible:
     if wait is None or wait.download:
         return Waiting(_no_node(fit.shortage or "no scheduler has placed it"), is_coming=is_coming)
     cause = _no_node(fit.shortage or wait.message, wait.cause)
-    outlook = Outlook.OCCUPIED if is_quota_full(_denial(facts)) else WAITS[wait.cause].outlook
+    denial = replica_failure(facts.deployment or {})
+    outlook = Outlook.OCCUPIED if is_quota_full(denial) else WAITS[wait.cause].outlook
     match outlook:
         case Outlook.COMING:
             return Waiting(cause, is_coming=True)
@@ -246,7 +247,3 @@ def _without_node(facts: Facts, turns: TurnOrders) -> Waiting | Impossible:
 
 def _no_node(why: str, reason: str = WaitCause.UNSCHEDULABLE) -> Failure:
     return Failure(reason, f"the new Pod got no node: {why}", may_pass=True, grace=CLUSTER_DELAY)
-
-
-def _denial(facts: Facts) -> str:
-    return replica_failure(facts.deployment or {})
