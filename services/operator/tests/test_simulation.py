@@ -27,6 +27,7 @@ from world.search.story import Changes
 from world.short import outcomes
 from world.short.incident import ASLEEP, AWAKE
 from world.short.known_faults import KNOWN_FAULTS, beyond_the_known
+from world.short.recordings import RECORDINGS, Recording
 from world.short.stories import pairs, singles
 
 STEPS_IN_USE = [step for each in singles() for step in each.story.steps]
@@ -93,7 +94,8 @@ def test_the_api_server_accepts_each_edit_of_a_story() -> None:
 
 
 def test_outcomes_and_known_faults_belong_to_stories() -> None:
-    assert list(outcomes.load()) == [each.name for each in singles()]
+    for recording in RECORDINGS:
+        assert list(recording.stories) == [each.name for each in singles()]
     names = {each.name for each in (*singles(), *pairs())}
     assert {name for fault in KNOWN_FAULTS for name in fault.stories} <= names
 
@@ -119,6 +121,20 @@ def test_a_known_fault_excuses_nothing_else_and_fails_once_it_is_mended() -> Non
 )
 def test_an_outcome_may_differ_only_by_a_few_seconds(outcome: list[str], differs: bool) -> None:
     assert any(outcomes.differences(outcome, ["answers: new in 27 s"])) == differs
+
+
+def test_an_abridged_recording_loses_nothing(tmp_path: Path) -> None:
+    stories = {
+        "first": ["a: 1", "b: 2", "c: 3", "d.e.f: 5", "d.e.g: 6"],
+        "second": ["a: 1", "b: x: y", "d: 4"],
+    }
+    file = tmp_path / "writes.txt"
+    recording = Recording(file, outcomes.outcome_of, abridges=True)
+    recording.stories = stories
+    recording.store(stories)
+
+    assert file.read_text().count("a: 1") == 1
+    assert Recording(file, outcomes.outcome_of).stories == stories
 
 
 def test_a_made_up_story_can_be_stored() -> None:

@@ -22,9 +22,9 @@ from world.search.shrinking import shrink
 from world.search.stage import play
 from world.search.stories import STEPS, story_of
 from world.search.story import Story
-from world.short import outcomes
 from world.short.expectations import unmet
 from world.short.known_faults import beyond_the_known
+from world.short.recordings import RECORDINGS
 from world.short.stories import ShortStory, pairs, singles
 
 
@@ -40,6 +40,9 @@ def main() -> int:
         passed.append(has_passed)
         if time.monotonic() > deadline or (options.exitfirst and not has_passed):
             break
+    if options.record:
+        for recording in RECORDINGS:
+            recording.store(each.name for each in singles())
     print(f"{sum(passed)} of {len(passed)} stories passed, in {time.process_time():.0f} CPU seconds")
     return 0 if all(passed) else 1
 
@@ -105,13 +108,11 @@ def _judge_short(short: ShortStory, options: argparse.Namespace) -> list[Broken]
     found = broken_in(short.story, record)
     if len(short.incidents) == 1:
         found += unmet(short.incidents[0], record)
-        outcome = outcomes.outcome_of(record)
-        recorded = outcomes.load()
-        if options.record:
-            recorded[short.name] = outcome
-            outcomes.store({each.name: recorded[each.name] for each in singles() if each.name in recorded})
-        elif not options.prompt:
-            found += outcomes.differences(outcome, recorded.get(short.name, []))
+        for recording in RECORDINGS:
+            if options.record:
+                recording.accept(short.name, record)
+            elif not options.prompt:
+                found += recording.compare(short.name, record)
     return beyond_the_known(short.name, found)
 
 

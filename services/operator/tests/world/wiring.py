@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import Sequence
 from contextlib import ExitStack
+from contextvars import ContextVar
 from datetime import datetime
 from typing import Any, Self
 from unittest.mock import patch
@@ -32,6 +33,8 @@ from world.programs.supervisor import supervisor
 from world.trace import note_change
 
 DAY = 86400.0
+IS_OPERATOR = ContextVar("is_operator", default=False)
+"""Whether the running code is the operator's, or serves one of its requests."""
 _OPERATOR_PAUSES = 0.2
 """The operator gathers changes for at most so many seconds before it acts."""
 
@@ -126,6 +129,7 @@ class WiredCluster(Cluster):
     def start(self, *, watched_until: datetime | None = None) -> None:
         process = Process(prompt=self.operator_pauses)
         self._stack.callback(process.kill)
+        process.context.run(IS_OPERATOR.set, True)
         process.context.run(super().start, watched_until=watched_until)
         self.clock.stir()
 

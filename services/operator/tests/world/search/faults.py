@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from math import inf
 
 from cluster import NAMESPACE
+from fake_apiserver.faults import Fault as ApiFault
+from fake_apiserver.protocol import WRITES, Target
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.kube.resources import SECRETS as SECRET_OBJECTS
@@ -23,6 +26,7 @@ from world.search.record import (
 )
 from world.search.sites import furnish
 from world.search.story import Step
+from world.wiring import IS_OPERATOR
 
 
 class Faults:
@@ -67,6 +71,9 @@ class Faults:
     def lose_secret(self, name: str) -> None:
         self._hurt().state.remove(SECRET_OBJECTS, Key(NAMESPACE, name))
 
+    def empty_secret(self, name: str) -> None:
+        self._hurt().put_secret(name, {"key": ""})
+
     def lose_node(self, index: int) -> None:
         nodes = list(self._world.state.nodes)
         self._hurt(destroys=True).set_node(nodes[index % len(nodes)], up=False)
@@ -103,6 +110,18 @@ class Faults:
     def api_errors(self, verb: str, status: int, times: int) -> None:
         self._hurt().server.faults.fail(verb=verb, status=status, times=times)
 
+    def fail_each_write_once(self) -> None:
+        """The operator's first write with each verb to each object gets a 500."""
+        failed: list[Target] = []
+
+        def is_first(target: Target) -> bool:
+            if not IS_OPERATOR.get() or target.verb not in WRITES or target in failed:
+                return False
+            failed.append(target)
+            return True
+
+        self._hurt().server.faults.planned.append(ApiFault("fail", inf, is_first))
+
     def late_watch(self, kind: str, seconds: float) -> None:
         self._hurt().delay_watches(kind, seconds)
 
@@ -116,6 +135,19 @@ class Faults:
         if self._restart is None or self._restart.done():
             await self._hurt().stop()
             self._restart = self._world.state.spawn(restart())
+
+    def keep_restarting_operator(self, times: int, seconds: float) -> None:
+        """The story goes on, while so many operators live for only so many seconds each."""
+        world = self._hurt()
+
+        async def restart() -> None:
+            for _ in range(times):
+                await world.settle(seconds)
+                await world.stop()
+                world.start()
+
+        if self._restart is None or self._restart.done():
+            self._restart = world.state.spawn(restart())
 
     async def _heal(self) -> None:
         world = self._world

@@ -9,6 +9,7 @@ from dataclasses import field as member
 from math import inf
 from typing import NamedTuple
 
+from fake_apiserver.store import Change
 from noctaya_api import names
 from noctaya_operator.kube.objects import Object
 
@@ -209,6 +210,12 @@ class Record:
     """The kinds that gateways have got since then."""
     jobs: set[str] = member(default_factory=set)
     """The names of those that were created since then."""
+    writes: list[tuple[float, Change]] = member(default_factory=list)
+    """All that the operator has changed, and when."""
+    passes: dict[str, int] = member(default_factory=dict)
+    """Those of the last operator, by their controller and their result."""
+    pods: list[Pod] = member(default_factory=list)
+    """All that there have been, the oldest first."""
 
     @property
     def step(self) -> int:

@@ -173,6 +173,8 @@ class Stage(Faults):
         world = self._world
         await asyncio.gather(*self._sent)
         world.state.store.listeners.remove(self._witness)
+        self.record.pods = world.state.history
+        self.record.passes = world.passes()
         self.record.replicas = {name: world.replicas(name, ever=True) for name in self._services}
         self.record.gpu_seconds = {name: world.gpu_seconds(name) for name in self._services}
         for name, manifest in reversed(self._versions[-1].items()):

@@ -20,6 +20,7 @@ from world.search.record import (
     Report,
     Stop,
 )
+from world.wiring import IS_OPERATOR
 
 NOTICES = (
     names.ANNOTATION_ACTIVATION_FAILURE,
@@ -36,6 +37,8 @@ class Witness:
         self._record = record
 
     def __call__(self, change: Change) -> None:
+        if IS_OPERATOR.get():
+            self._record.writes.append((monotonic(), change))
         self._watch_as_helm(change)
         self._watch_services(change)
         self._watch_objects(change)

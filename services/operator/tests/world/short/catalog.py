@@ -31,6 +31,7 @@ _USUAL = {"engine": _ENGINE, "chat": _GUARDED}
 _SELECTED = {"labels.gateway": GATEWAY}
 _SCALING = {"scaling.max": 2, "scaling.target": 1}
 _TRUSTING = {"runtime.argsOverride": ["--trust-remote-code"]}
+_TIME_SLICED = {"accelerator.sharing": {"timeSliced": True, "deviceMemory": "24Gi"}}
 _REFUSED = {"runtime.name": "none"}
 _RETRY = f"annotations.{names.ANNOTATION_RETRY_UPDATE}"
 
@@ -58,7 +59,7 @@ _LOAD = [("send", "chat", 200)] * 3
 
 
 def _asleep(incident: Incident) -> Incident:
-    """For an incident that another setup plays in both states."""
+    """For an incident whose other state adds nothing to the other stories."""
     return replace(incident, states=(ASLEEP,))
 
 
@@ -71,15 +72,26 @@ def _unasked(incident: Incident) -> Incident:
     return replace(incident, steps=[*incident.steps, ("pause", 240), ("look",)])
 
 
+def _disturbed(incident: Incident) -> list[Incident]:
+    """Play it once while each write fails at first, and once while the operator keeps losing its memory."""
+    troubles = {"failing writes": ("fail_each_write_once",), "restarts": ("keep_restarting_operator", 6, 25)}
+    return [
+        replace(incident, name=f"{incident.name} amid {name}", steps=[step, *incident.steps])
+        for name, step in troubles.items()
+    ]
+
+
 _GOOD_UPDATES = [
     _NEW_IMAGE,
     _NEW_WEIGHTS,
-    Incident("weights in a bucket", service(settings.OF_THE_SOURCE)),
-    Incident("weights in a registry", service({"model.source": {"uri": OCI, "allowTags": True}})),
+    _asleep(Incident("weights in a bucket", service(settings.OF_THE_SOURCE))),
+    _asleep(Incident("weights in a registry", service({"model.source": {"uri": OCI, "allowTags": True}}))),
     Incident("weights on a volume", service({"model.source": {"uri": "pvc://models/new"}})),
     Incident("settings of the service's Pod", service(settings.OF_THE_SERVICES_POD)),
-    Incident("settings of the runtime's Pod", runtime(settings.OF_THE_RUNTIMES_POD)),
-    Incident("private image", [*service({"imagePullSecrets": [{"name": "registry"}]}), *image("private")]),
+    _awake(Incident("settings of the runtime's Pod", runtime(settings.OF_THE_RUNTIMES_POD))),
+    _asleep(
+        Incident("private image", [*service({"imagePullSecrets": [{"name": "registry"}]}), *image("private")])
+    ),
     Incident("edit taken back", [*weights("new"), ("pause", 10), ("take_back",)]),
 ]
 _BAD_UPDATES = [
@@ -90,35 +102,46 @@ _BAD_UPDATES = [
     _TOO_LARGE,
     Incident("image that never loads", image("hangs"), cause="activationTimeout"),
     Incident("image that never answers", image("mute"), cause="test request"),
-    Incident("image that fills the disk", image("fills-disk"), cause="ephemeral-storage"),
-    Incident("unknown flag", service({"runtime.argsOverride": ["--max-modle-len"]}), cause="exit code 2"),
-    Incident("too little memory", service({"resources.memory": "256Mi"}), cause="out of memory"),
-    Incident(
-        "missing ConfigMap", runtime({"podTemplate": mounting(configMap={"name": "none"})}), cause='"none"'
+    _asleep(Incident("image that fills the disk", image("fills-disk"), cause="ephemeral-storage")),
+    _asleep(
+        Incident("unknown flag", service({"runtime.argsOverride": ["--max-modle-len"]}), cause="exit code 2")
+    ),
+    _awake(Incident("too little memory", service({"resources.memory": "256Mi"}), cause="out of memory")),
+    _awake(
+        Incident(
+            "missing ConfigMap",
+            runtime({"podTemplate": mounting(configMap={"name": "none"})}),
+            cause='"none"',
+        )
     ),
     Incident("missing runtime", service({"runtime.name": "none"}), cause="none"),
-    Incident("weights that kill the engine", weights("deadly"), cause="test request"),
-    Incident("weights without their token", weights("gated"), cause="credentials"),
-    Incident("weights too large for the cache", weights("large"), cause="cache.size"),
+    _awake(Incident("weights that kill the engine", weights("deadly"), cause="test request")),
+    _asleep(Incident("weights without their token", weights("gated"), cause="credentials")),
+    _asleep(Incident("weights too large for the cache", weights("large"), cause="cache.size")),
 ]
 _DAMAGE = [
     _CUT_WEIGHTS,
     Incident("emptied cache and a bad commit", [("push", "chat", "bad"), *damage("empty")], restarts=False),
-    Incident(
-        "deleted weights and commit", [("push", "chat", "good"), ("drop_commits",), *damage("delete_weights")]
+    _asleep(
+        Incident(
+            "deleted weights and commit",
+            [("push", "chat", "good"), ("drop_commits",), *damage("delete_weights")],
+        )
     ),
-    Incident("rotten weights beside a patch", [*damage("patch"), *damage("rot_weights")], restarts=False),
-    Incident("cut kernels", damage("cut_kernels"), restarts=False),
+    _asleep(
+        Incident("rotten weights beside a patch", [*damage("patch"), *damage("rot_weights")], restarts=False)
+    ),
+    _asleep(Incident("cut kernels", damage("cut_kernels"), restarts=False)),
     Incident("lost PVC", damage("lose_claim")),
 ]
 _FAULTS = [
     Incident("lost Pods", [("lose", "Pod", "chat"), ("pause", 30)]),
     Incident("lost Deployments", [("lose", "Deployment", "chat"), ("pause", 30)]),
-    Incident("lost Services", [("lose", "Service", "chat"), ("pause", 10)], restarts=False),
+    _asleep(Incident("lost Services", [("lose", "Service", "chat"), ("pause", 10)], restarts=False)),
     Incident("lost ScaledObject", [("lose", "ScaledObject", "chat")], restarts=False),
     Incident("lost Job", [("lose", "Job", "chat")], restarts=False),
-    Incident("Service edited by hand", [("tamper", "chat-backend")], restarts=False),
-    Incident("hub and registry down", [("outage", "hub"), ("outage", "registry")], restarts=False),
+    _asleep(Incident("Service edited by hand", [("tamper", "chat-backend")], restarts=False)),
+    _asleep(Incident("hub and registry down", [("outage", "hub"), ("outage", "registry")], restarts=False)),
     Incident("KEDA down", [("outage", "keda"), ("pause", 5)], restarts=False),
     Incident("operator down", [("kill_operator", 60)], restarts=False),
     Incident("one start fails", [("fail_starts", 1)], states=(ASLEEP,)),
@@ -138,7 +161,13 @@ _TROUBLED_UPDATES = [
     Incident(
         "update while the hub is down", [("outage", "hub"), *weights("new"), ("pause", 3600), ("rest",)]
     ),
-    Incident("update while writes fail", [("api_errors", "patch", 500, 5), *image("2")]),
+    _awake(Incident("update while writes fail", [("api_errors", "patch", 500, 5), *image("2")])),
+    *_disturbed(_awake(_NEW_WEIGHTS)),
+    *_disturbed(_asleep(_CRASHING_IMAGE)),
+    *_disturbed(_asleep(_CUT_WEIGHTS)),
+    _asleep(Incident("repair amid late Jobs", [("late_watch", "Job", 90), *damage("empty")])),
+    _asleep(Incident("repair amid failing deletions", [("api_errors", "delete", 500, 3), *damage("empty")])),
+    _asleep(Incident("update amid refusals", [("api_errors", "create", 403, 5), *weights("new"), ("rest",)])),
     Incident("update with a late watch", [("late_watch", "Pod", 90), *image("2")]),
     _asleep(
         Incident(
@@ -148,12 +177,12 @@ _TROUBLED_UPDATES = [
 ]
 _BESIDE_THE_ENGINE = [
     Incident("settings of the endpoint", service(settings.OF_THE_ENDPOINT), restarts=False),
-    Incident("settings of scaling", service(settings.OF_SCALING), restarts=False),
+    _awake(Incident("settings of scaling", service(settings.OF_SCALING), restarts=False)),
     Incident("settings of the cache", service(settings.OF_THE_CACHE), restarts=False),
     Incident("settings beside the Pod", runtime(settings.BESIDE_THE_RUNTIMES_POD), restarts=False),
     Incident("policy removed", service({"updatePolicy": "Replace"}), restarts=False),
-    Incident("minimum", service({"scaling.min": 1}), restarts=False),
-    Incident("kept warm", service({"scaling.keepWarm": "20m"}), restarts=False),
+    _asleep(Incident("minimum", service({"scaling.min": 1}), restarts=False)),
+    _awake(Incident("kept warm", service({"scaling.keepWarm": "20m"}), restarts=False)),
     Incident("schedule", service({"scaling.schedules": [HOURS | {"min": 1}]}), restarts=False),
     Incident(
         "schedule for sleep", service({"scaling.schedules": [DAY | {"asleep": True}]}), unanswered=_SLEEPS
@@ -179,23 +208,32 @@ _WITHOUT_A_POLICY = [
             unanswered=_NO_WAY_BACK,
         )
     ),
+    _asleep(
+        Incident(
+            "runtime corrected in its sleep",
+            [*image("crashes"), ("ask", "chat"), ("pause", 900), ("look",), *image("2"), ("look",)],
+            unanswered=_NO_WAY_BACK,
+        )
+    ),
     Incident(
         "new weights without consent",
         service({"cache.replace": False, "model.source.uri": "hf://org/new"}),
         cause="cache.replace",
     ),
     Incident("shared storage", service({"cache.strategy": "SharedPVC", "cache.storageClassName": "shared"})),
-    Incident("shared claim", service({"cache.strategy": "SharedPVC", "cache.claimName": "models"})),
+    _asleep(Incident("shared claim", service({"cache.strategy": "SharedPVC", "cache.claimName": "models"}))),
     Incident("cache for each replica", service({"cache": {"strategy": "PerReplica", "replace": True}})),
-    Incident(
-        "runtime by vendor",
-        [
-            ("edit", "spare", {"vendor": "amd", "accelerator.resourceName": "amd.com/gpu"}),
-            *service({"runtime": {"selector": {"vendor": ["nvidia"]}}}),
-        ],
-        restarts=False,
+    _asleep(
+        Incident(
+            "runtime by vendor",
+            [
+                ("edit", "spare", {"vendor": "amd", "accelerator.resourceName": "amd.com/gpu"}),
+                *service({"runtime": {"selector": {"vendor": ["nvidia"]}}}),
+            ],
+            restarts=False,
+        )
     ),
-    Incident("room for two replicas", service(_SCALING)),
+    _awake(Incident("room for two replicas", service(_SCALING))),
     _asleep(Incident("reserved field", service({"model": {"catalogRef": "model"}}), cause="catalogRef")),
     Incident(
         "replica replaced that never turned ready",
@@ -204,10 +242,12 @@ _WITHOUT_A_POLICY = [
         states=(ASLEEP,),
     ),
     Incident("policy added", service({"updatePolicy": "Verify"}), restarts=False),
-    Incident(
-        "cold requests rejected",
-        [*service({"endpoint.coldStart.mode": "reject"}), ("pause", 30)],
-        unanswered="its owner has them rejected",
+    _asleep(
+        Incident(
+            "cold requests rejected",
+            [*service({"endpoint.coldStart.mode": "reject"}), ("pause", 30)],
+            unanswered="its owner has them rejected",
+        )
     ),
     _asleep(
         Incident(
@@ -221,18 +261,30 @@ _WITHOUT_A_POLICY = [
     Incident("engine begins to answer 500", [("spoil_engine", "chat", "ANSWERS_500")], states=(AWAKE,)),
     Incident("engine hangs", [("spoil_engine", "chat", "NEVER_ANSWERS")], states=(AWAKE,)),
 ]
+_KEYS_CHANGED = Incident(
+    "new keys", [*service({"endpoint.authentication": settings.NEW_KEYS}), ("pause", 30)], restarts=False
+)
+_EMPTIED_KEYS = Incident(
+    "Secret emptied for a time",
+    [("empty_secret", "keys"), ("pause", 300), ("rest",)],
+    cause="key",
+    restarts=False,
+    states=(ASLEEP,),
+)
 _ACCESS = [
-    Incident(
-        "new keys", [*service({"endpoint.authentication": settings.NEW_KEYS}), ("pause", 30)], restarts=False
+    _KEYS_CHANGED,
+    *_disturbed(_awake(_KEYS_CHANGED)),
+    _EMPTIED_KEYS,
+    _asleep(
+        Incident("made public", [*service({"endpoint": {"public": True}}), ("pause", 30)], restarts=False)
     ),
-    Incident("made public", [*service({"endpoint": {"public": True}}), ("pause", 30)], restarts=False),
     Incident(
         "misspelt key",
         service({"endpoint.authentication.secretRef.key": "keyz"}),
         cause="keyz",
         unanswered=_NO_KEYS,
     ),
-    Incident("lost Secret", [("lose_secret", "keys")], restarts=False),
+    _asleep(Incident("lost Secret", [("lose_secret", "keys")], restarts=False)),
     Incident(
         "key and name of the engine",
         service(
@@ -265,17 +317,26 @@ _OTHER_SERVICES = {
 }
 _BEHIND_A_GATEWAY = [
     Incident("new keys", [*gateway({"authentication": settings.NEW_KEYS}), ("pause", 90)], restarts=False),
-    Incident("settings of the gateway", gateway(settings.OF_THE_GATEWAY), restarts=False),
-    Incident("no longer selected", gateway({"serviceSelector": _OTHER_SERVICES}), restarts=False),
+    _awake(Incident("settings of the gateway", gateway(settings.OF_THE_GATEWAY), restarts=False)),
+    _awake(Incident("no longer selected", gateway({"serviceSelector": _OTHER_SERVICES}), restarts=False)),
     Incident(
         "leaves and comes back", [*service({"labels.gateway": None}), ("check",), ("undo",)], restarts=False
     ),
+    _EMPTIED_KEYS,
+    _asleep(
+        Incident("long sleep", [("pause", 1800), ("lose", "Pod", GATEWAY), ("pause", 900)], restarts=False)
+    ),
+    _asleep(_CUT_WEIGHTS),
+    _awake(_NEW_WEIGHTS),
     Incident("gateway deleted", [("delete_gateway",)], restarts=False),
     _asleep(_FAILING_IMAGE),
 ]
+_BOTH_ASKED = Incident("both are asked", [("send", "code", 200), ("pause", 40), ("look",)])
 _TURNS = [
-    Incident("both are asked", [("send", "code", 200), ("pause", 40), ("look",)]),
-    Incident("settings of turns", [*service(settings.OF_TURNS), ("send", "code", 100)]),
+    _BOTH_ASKED,
+    *_disturbed(_awake(_BOTH_ASKED)),
+    _awake(Incident("rival has priority", [("edit", "code", {"scaling.priority": 5}), *_BOTH_ASKED.steps])),
+    _awake(Incident("settings of turns", [*service(settings.OF_TURNS), ("send", "code", 100)])),
     _asleep(
         Incident(
             "rival takes no turns",
@@ -294,11 +355,11 @@ _TURNS = [
             [("edit", "code", {"scaling.keepWarm": "1h"}), ("ask", "code"), ("pause", 600)],
         )
     ),
-    Incident("fallback", [*service(settings.OF_THE_FALLBACK), ("ask", "code")]),
+    _asleep(Incident("fallback", [*service(settings.OF_THE_FALLBACK), ("ask", "code")])),
 ]
 _ADAPTERS = [
     Incident("adapters swapped", service({"variants": variants(sql="law", law="sql")})),
-    Incident("adapter removed", service({"variants": variants(sql="sql")})),
+    _awake(Incident("adapter removed", service({"variants": variants(sql="sql")}))),
     Incident("adapter of a larger rank", [("retrain", "chat", "sql", "larger")]),
     Incident("broken adapter", [("retrain", "chat", "sql", "broken")], restarts=False),
     _asleep(
@@ -312,6 +373,12 @@ _ADAPTERS = [
         )
     ),
 ]
+_RETRY_IS_DUE = Incident(
+    "retry is due while it serves",
+    [*image("crashes"), ("pause", 1200)],
+    cause="exit code 1",
+    states=(AWAKE,),
+)
 _ON_TWO_NODES = [
     _LOST_NODE,
     _BROKEN_GPU,
@@ -321,10 +388,12 @@ _ON_TWO_GPUS = [
     _unasked(_NEW_IMAGE),
     _unasked(_FAILING_IMAGE),
     _asleep(_unasked(_NEW_WEIGHTS)),
-    Incident("load", [*_LOAD, ("pause", 120), ("look",)]),
-    Incident(
-        "time slices",
-        [*runtime({"accelerator.sharing": {"timeSliced": True, "deviceMemory": "24Gi"}}), *image("2")],
+    _awake(Incident("load", [*_LOAD, ("pause", 120), ("look",)])),
+    _awake(
+        Incident(
+            "time slices",
+            [*runtime(_TIME_SLICED), *image("2")],
+        )
     ),
 ]
 _ONE_FAILS = Incident(
@@ -431,6 +500,13 @@ SETUPS = [
         ],
     ),
     Setup("always awake", "one GPU", _USUAL | {"chat": _PINNED}, [_awake(_UNLUCKY_UPDATE)]),
+    Setup("always awake with room", "two nodes", _USUAL | {"chat": _PINNED}, [_RETRY_IS_DUE]),
+    Setup(
+        "always awake on slices",
+        "two GPUs",
+        {"engine": _ENGINE | _TIME_SLICED, "chat": _PINNED},
+        [_RETRY_IS_DUE],
+    ),
     Setup(
         "two always awake",
         "one GPU",
@@ -441,7 +517,7 @@ SETUPS = [
         "two replicas",
         "two nodes",
         _USUAL | {"chat": {"cache.strategy": "None", "scaling.min": 2, "scaling.max": 2}},
-        [_ONE_FAILS],
+        [_ONE_FAILS, *_disturbed(_ONE_FAILS)],
     ),
     Setup("engine that fails probes", "one GPU", _pinned_on("fails-probes"), [_UNPROVABLE]),
     Setup(

@@ -14,7 +14,14 @@ Findings = Iterator[tuple[str, object]]
 
 
 def unmet(incident: Incident, record: Record) -> Iterator[Broken]:
-    for rule in (requests_are_answered, good_edit_arrives, cause_is_named, engine_is_left_alone):
+    rules = (
+        requests_are_answered,
+        good_edit_arrives,
+        cause_is_named,
+        engine_is_left_alone,
+        cache_is_retained,
+    )
+    for rule in rules:
         for title, evidence in rule(incident, record):
             yield Broken(title, None, "chat", str(evidence))
 
@@ -66,3 +73,10 @@ def engine_is_left_alone(incident: Incident, record: Record) -> Findings:
     is_replaced = any(each.pod in replicas and each.was_ready and each.is_wanted for each in record.stops)
     if is_replaced or len(set(map(template_of, replicas))) > 1:
         yield "17. an engine is restarted for nothing", [pod.name for pod in replicas]
+
+
+def cache_is_retained(_: Incident, record: Record) -> Findings:
+    """18. A cache that its owner retains outlives the service."""
+    left = [each["kind"] for each in record.left_behind]
+    if field(record.versions[-1][1]["chat"], "cache.retain") and "PersistentVolumeClaim" not in left:
+        yield "18. a retained cache is deleted with its service", left

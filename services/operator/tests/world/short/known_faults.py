@@ -71,6 +71,11 @@ KNOWN_FAULTS = [
         ["2. a good update is given up", "15. the status stays red", "15. a good edit doesn't arrive"],
     ),
     KnownFault(
+        "An update whose Job was refused with 403 is not tried again when the refusals have ended.",
+        ["Rollback: update amid refusals, asleep"],
+        ["15. the status stays red", "15. a good edit doesn't arrive"],
+    ),
+    KnownFault(
         "A good update is Degraded while its Pod waits for the old replica's share of a quota.",
         ["quota: new image, awake", "HAMi: larger share, awake"],
         ["15. a good edit turns the status red"],

@@ -1,4 +1,4 @@
-"""Sums up what a user sees of a story, and compares that with outcomes.txt.
+"""Sums up what a user sees of a story, and compares such summaries with the recorded ones.
 
 The rules say what must never happen. An outcome also shows what has merely changed: a longer wait, another
 reason, a further start, or an Event that no longer comes.
@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from math import isclose
 from operator import itemgetter
-from pathlib import Path
 
 from noctaya_operator.kube.objects import Object
 
@@ -20,9 +19,8 @@ from world.machine import moment_of
 from world.search.record import Broken, Record
 from world.search.statuses import lasting_failures
 
-FILE = Path(__file__).with_name("outcomes.txt")
-_SECONDS = re.compile(r"(\d+) s\b")
-_TOLERANCE = {"abs_tol": 30, "rel_tol": 0.2}
+_MEASURE = re.compile(r"(\d+) (s|times)\b")
+_TOLERANCES = {"s": {"abs_tol": 15, "rel_tol": 0.02}, "times": {"abs_tol": 2, "rel_tol": 0.1}}
 _USUAL_CONDITIONS = {("Degraded", "False"), ("AutoscalingReady", "True"), ("Ready", "True")}
 _MADE_BY_OTHERS = {"Pod", "ReplicaSet", "EndpointSlice"}
 
@@ -52,6 +50,7 @@ def outcome_of(record: Record) -> list[str]:
         "notices": sorted(record.notices),
         "new objects": sorted(after - before),
         "deleted objects": sorted(before - after),
+        "left after its deletion": sorted(_names(record.left_behind)),
     }
     return [f"{title}: {'; '.join(items)}" for title, items in parts.items() if items]
 
@@ -69,20 +68,13 @@ def differences(outcome: list[str], recorded: list[str]) -> Iterator[Broken]:
             )
 
 
-def load() -> dict[str, list[str]]:
-    blocks = [block.split("\n  ") for block in FILE.read_text().strip().split("\n\n")]
-    return {name: lines for name, *lines in blocks}
-
-
-def store(outcomes: dict[str, list[str]]) -> None:
-    FILE.write_text("\n\n".join("\n  ".join([name, *lines]) for name, lines in outcomes.items()) + "\n")
-
-
 def _is_alike(one: str, other: str) -> bool:
-    if _SECONDS.sub("", one) != _SECONDS.sub("", other):
+    if one == other:
+        return True
+    if _MEASURE.sub(r"0 \2", one) != _MEASURE.sub(r"0 \2", other):
         return False
-    times = zip(_SECONDS.findall(one), _SECONDS.findall(other), strict=True)
-    return all(isclose(int(first), int(second), **_TOLERANCE) for first, second in times)
+    pairs = zip(_MEASURE.findall(one), _MEASURE.findall(other), strict=True)
+    return all(isclose(int(first), int(second), **_TOLERANCES[unit]) for (first, unit), (second, _) in pairs)
 
 
 def _answer(answer: Answer) -> str:
