@@ -197,12 +197,6 @@ class World(WiredCluster):
         """The sources whose weights are on the disk of a PVC."""
         return {file.source for file in self.files(claim).values() if file.weights}
 
-    def passes(self) -> dict[str, int]:
-        """Count those of the running operator, by their controller and their result."""
-        samples = [each for metric in self.registry.collect() for each in metric.samples]
-        counts = [each for each in samples if each.name.endswith("reconcile_total") and each.value]
-        return {"{controller} with {result}".format_map(each.labels): int(each.value) for each in counts}
-
     def gpu_seconds(self, name: str = "chat") -> float:
         """For how long the replicas of a service have held accelerators, added up."""
         holders = [

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import ExitStack
 from contextvars import ContextVar
@@ -25,6 +26,7 @@ from world.kubernetes.control_plane import ControlPlane
 from world.kubernetes.state import Node, State
 from world.machine import virtual_machine
 from world.outside import Outside
+from world.passes import counting_passes
 from world.programs.agent import agent, oras
 from world.programs.engine import Received, engine
 from world.programs.gateway import gateway
@@ -80,6 +82,7 @@ class WiredCluster(Cluster):
         self.kubernetes.followers += [self.keda.sync, self.clock.stir]
         self.received: list[Received] = []
         """All requests for inference that engines accepted, with the gateways' probes."""
+        self.passes = Counter[str]()
         self.operator_pauses = _OPERATOR_PAUSES
         """The operator's timers of up to so many seconds are never late."""
         self.reaches_pods = True
@@ -105,6 +108,7 @@ class WiredCluster(Cluster):
                 add_signal_handler=lambda *_: None,
             )
         )
+        self._patches.enter_context(counting_passes(self.passes))
         if self._busy:
             self._patches.enter_context(Backlog(self.clock).installed())
         tracebacks = _Tracebacks(self.state.errors)

@@ -213,7 +213,7 @@ class Record:
     writes: list[tuple[float, Change]] = member(default_factory=list)
     """All that the operator has changed, and when."""
     passes: dict[str, int] = member(default_factory=dict)
-    """Those of the last operator, by their controller and their result."""
+    """The operator's, by their controller and their requeue."""
     pods: list[Pod] = member(default_factory=list)
     """All that there have been, the oldest first."""
 

@@ -174,7 +174,7 @@ class Stage(Faults):
         await asyncio.gather(*self._sent)
         world.state.store.listeners.remove(self._witness)
         self.record.pods = world.state.history
-        self.record.passes = world.passes()
+        self.record.passes = dict(world.passes)
         self.record.replicas = {name: world.replicas(name, ever=True) for name in self._services}
         self.record.gpu_seconds = {name: world.gpu_seconds(name) for name in self._services}
         for name, manifest in reversed(self._versions[-1].items()):

@@ -20,7 +20,7 @@ from world.search.record import Broken, Record
 from world.search.statuses import lasting_failures
 
 _MEASURE = re.compile(r"(\d+) (s|times)\b")
-_TOLERANCES = {"s": {"abs_tol": 15, "rel_tol": 0.02}, "times": {"abs_tol": 2, "rel_tol": 0.1}}
+_TOLERANCES = {"s": {"abs_tol": 15, "rel_tol": 0.02}, "times": {"abs_tol": 1, "rel_tol": 0.1}}
 _USUAL_CONDITIONS = {("Degraded", "False"), ("AutoscalingReady", "True"), ("Ready", "True")}
 _MADE_BY_OTHERS = {"Pod", "ReplicaSet", "EndpointSlice"}
 

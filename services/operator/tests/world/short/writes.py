@@ -123,8 +123,9 @@ def _changes(path: str, old: Any, new: Any) -> Iterator[tuple[str, Any]]:
     if after.keys() == {"value"} and before.keys() <= {"value"}:
         yield from _changes(path, before.get("value"), after["value"])
         return
-    for name in (before.keys() | after.keys()) - _LEFT_OUT:
-        yield from _changes(f"{path}.{name}" if path else name, before.get(name), after.get(name))
+    for name in before | after:
+        if name not in _LEFT_OUT:
+            yield from _changes(f"{path}.{name}" if path else name, before.get(name), after.get(name))
 
 
 def _members(value: Any) -> dict[str, Any]:
