@@ -8,6 +8,7 @@ from noctaya_kit import Object
 from noctaya_operator import kinds
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.errors import Conflict
+from noctaya_operator.kube.resources import resource_of
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +33,7 @@ async def test_o2_a_new_object_keeps_its_text_and_replaces_no_other(
         await client.apply_new(annotated(text), field_manager="first")
         with pytest.raises(Conflict):
             await client.apply_new(annotated("taken over"), field_manager="second")
-        stored = await client.get(client.resource_of(body), namespace, "one")
+        stored = await client.get(resource_of(body, kinds.ALL), namespace, "one")
     finally:
         await client.close()
     assert stored["metadata"]["annotations"] == {"note": text}

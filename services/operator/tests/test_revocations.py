@@ -147,6 +147,7 @@ async def test_the_former_keys_end_though_no_new_pod_starts(shared):
         await world.settle(60)
         assert (await world.ask(key=OLD)).ok
         await assert_closed(world, "entry key of Secret new")
+        assert any("exceeded quota" in each["message"] for each in world.status()["conditions"])
 
         world.put_quota({"pods": "100"})
         await world.until(lambda: world.condition("Protected")[0] == "True")

@@ -36,3 +36,14 @@ async def test_the_former_weights_stay_if_their_owner_wants_them_after_all(edit)
         await world.change(**edit)
         await world.settle(900)
         assert world.cached() == {former.source, "hf://org/new"}
+
+
+@simulated
+async def test_the_former_manifest_removes_the_weights_that_replaced_its_own():
+    async with World() as world:
+        await world.create(cache={"prewarm": True}, scaling={"min": 1})
+        former = await world.ask()
+        for source, consents in (("hf://org/new", True), (former.source, False)):
+            await world.change(model={"source": {"uri": source}}, cache={"replace": consents})
+            await world.settle(600)
+            assert world.cached() == {source}

@@ -103,12 +103,12 @@ class ServiceReconciler:
             #   a line in the log of an engine that crashed   noctaya_core/engine/errors.py
             #   a replica that runs, but doesn't serve        judge/outage.py
             #   a new revision that is too slow or silent     judge/start.py
-            # judge/diagnosis.py says whether a crash may be blamed on the weights, the kernels or the node.
+            # judge/diagnosis.py blames a failed start on the weights, the kernels or the node.
             judgment = judge(facts)
 
             # Remedies are chosen here:
             #   a repair of what is blamed                    decide/repair/steps.py
-            #   a new Pod in place of a running one           decide/replacements.py
+            #   a new Pod for one in `judgment.broken`        decide/replacements.py
             #   a rollback                                    decide/update/evidence.py
             #   a start or a stop by KEDA                     decide/precedence.py
             may_begin_trial = self.trials.may_begin(facts)

@@ -64,6 +64,8 @@ MAX_RETRY_DELAY: Final = 3600.0
 OWNER_DELAY: Final = 5.0
 """Seconds in which whoever deletes the claim may delete the Job too, and so ask for the newest commit."""
 MAX_REMEMBERED: Final = 16
+SPARED: Final = f"{names.GROUP}/spared-weights"
+"""An annotation of the Job whose download has left the former weights in the cache."""
 
 
 class State(StrEnum):
@@ -381,7 +383,8 @@ def remember_replaced(facts: Facts) -> Iterator[Write]:
 
 def _is_unsettled(facts: Facts) -> bool:
     """Tell whether the way back may still need another Job."""
-    if facts.update is not None and facts.update.runs_former:
+    awaits_clean_up = facts.update is None and SPARED in annotations_of(facts.job or {})
+    if awaits_clean_up or (facts.update is not None and facts.update.runs_former):
         return True
     return facts.plan.prewarm is not None and job_state(facts.job) is not JobState.COMPLETE
 

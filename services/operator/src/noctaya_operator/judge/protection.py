@@ -10,6 +10,7 @@ from noctaya_api.v1alpha1.llmservice_scaling import SecretKeyRef
 
 from noctaya_operator.cluster.conditions import Verdict, failure_of, find_condition
 from noctaya_operator.facts.facts import FrontendFacts
+from noctaya_operator.judge.admission import PodRefusal
 from noctaya_operator.kube.objects import key_of
 from noctaya_operator.kube.pods import finished, is_ready
 from noctaya_operator.plan.keys import ENGINE_KEY_VOLUME, LOCKED, ClientKeys, volume_reference
@@ -37,12 +38,12 @@ def protection(facts: FrontendFacts) -> Verdict:
     return Verdict(False, ProtectionReason.KEYS_PENDING, message)
 
 
-def unreadable_keys(facts: FrontendFacts) -> Verdict | None:
+def unreadable_keys(facts: FrontendFacts, refusal: PodRefusal | None) -> Verdict | None:
     """Name the Secrets for whose sake the service's gateway refuses requests."""
     reason = ObservationReason.KEY_FILE_UNREADABLE
     if former_keys_grace_left(facts) == 0:
         message = f"requests with the new keys fail until the gateway Pods have {_entries(facts, 'and')}"
-        return Verdict(True, reason, message)
+        return Verdict(True, reason, f"{message}; {refusal.message}" if refusal else message)
     is_shared = facts.plan.placement.name is not None
     is_refused = facts.membership.keys_unreadable if is_shared else facts.own_keys_unreadable
     if is_refused is None:  # a new operator writes nothing until the gateways have answered

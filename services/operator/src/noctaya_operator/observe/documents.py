@@ -317,6 +317,8 @@ class Documents:
         busy = loop_time() - self._written_at < 2 * self._pause
         self._pause = min(MAX_WRITE_INTERVAL, 2 * self._pause) if busy else MIN_WRITE_INTERVAL
         self._written_at = loop_time()
+        if self.failure is not None:
+            self._enqueue(self._gateway, self.seconds_until_write())
 
     def _note_unplaced(self, changes: Mapping[str, Files], waiting: set[str]) -> None:
         waited = {service for service in changes if self.unplaced.pop(service, None)}

@@ -82,7 +82,7 @@ class _Trouble(NamedTuple):
 def _troubles(facts: Facts, outcome: Outcome, phase: Phase) -> Iterator[_Trouble]:
     """List all that is wrong. Each condition shows the upper trouble that says something about it."""
     # The gateway refuses every request, whatever the engine does.
-    if locked_out := unreadable_keys(facts):
+    if locked_out := unreadable_keys(facts, outcome.judgment.refusal):
         yield _Trouble(locked_out, ready=locked_out._replace(holds=False))
 
     # Admission refuses a Pod. Beside a replica that works, that is only a warning.

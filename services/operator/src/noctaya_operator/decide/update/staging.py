@@ -27,7 +27,7 @@ from noctaya_core.update.states import RECHECK, RETRY_PAUSE, Seen
 
 from noctaya_operator.decide.download_site import download_site
 from noctaya_operator.decide.update.record import downloaded_commit
-from noctaya_operator.decide.weights import State, reads_planned_weights
+from noctaya_operator.decide.weights import SPARED, State, reads_planned_weights
 from noctaya_operator.decide.writes import Verb, Write, create_or_adopt, owned
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.consent import job_hash
@@ -58,8 +58,6 @@ from noctaya_operator.watched import pods_of
 
 _STEP: Final = StepReason.APPLY_PREWARM_JOB
 _ATTEMPT: Final = f"{names.GROUP}/update-attempt"
-_SPARED: Final = f"{names.GROUP}/spared-weights"
-"""An annotation of the Job whose download has left the former weights in the cache."""
 _FINAL_REASONS: Final = frozenset({"NotFound", "Refused", "BadSettings"})
 """The agent's reasons that only an edit overcomes."""
 _NOT_IN_REGISTRY: Final = re.compile(r": not found$|(manifest|name) unknown|with status 404")
@@ -116,7 +114,7 @@ def _after_download(facts: Facts, running: ServicePlan, job: Object | None, weig
 def _remove_unused(facts: Facts, plan: ServicePlan, job: Object | None, weights: State) -> Staging:
     # The consent must last until the deletion. A policy has its own rule for when weights may go.
     may_delete = plan.consent.prune and facts.update is None
-    if may_delete and (_spares_weights(facts, plan) or _SPARED in annotations_of(facts.job or {})):
+    if may_delete and (_spares_weights(facts, plan) or SPARED in annotations_of(facts.job or {})):
         return _remove_spared(facts, plan, job, weights)
     return _clean_up(facts, plan, job) if weights is State.THERE else _removal(facts, job)
 
@@ -132,7 +130,7 @@ def _spares_weights(facts: Facts, plan: ServicePlan) -> bool:
 
 def _remove_spared(facts: Facts, plan: ServicePlan, job: Object | None, weights: State) -> Staging:
     """Note on the download that it spares weights, and remove those once a replica has loaded its own."""
-    if _SPARED not in annotations_of(facts.job or {}):
+    if SPARED not in annotations_of(facts.job or {}):
         return _note_spared(plan, "true")
     if job is not None:
         if not brings(job, plan):
@@ -145,7 +143,7 @@ def _remove_spared(facts: Facts, plan: ServicePlan, job: Object | None, weights:
 
 
 def _note_spared(plan: ServicePlan, value: str | None) -> Staging:
-    patch = {"metadata": {"annotations": {_SPARED: value}}}
+    patch = {"metadata": {"annotations": {SPARED: value}}}
     return Staging(writes=[Write(Verb.PATCH, plan.names.prewarm_job, _STEP, patch, optional=True)])
 
 
