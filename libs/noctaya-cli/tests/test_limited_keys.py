@@ -61,6 +61,10 @@ def test_a_mistyped_name_gets_a_warning(file: Path) -> None:
         *(f"production-team-2 {label}={KEY} models=sql" for label in ("key", "Key", "api-key", "token")),
         f"app name=app models=sql KEY={KEY}",
         *(f"{KEY} models={pattern}" for pattern in ("q-{a,sql,c}", "q[a,sql]")),
+        *(f"{KEY} models={pattern}" for pattern in ('"q-{x,y,z}"', "[a,q-{x,y,z}]", '"[x,y,z]-q"')),
+        *(f"production-team-2 models=a {label}={KEY}" for label in ("bearer", "api.key", "x", "name=a,x")),
+        "app name=app models=a token=open-sesame",
+        f"{KEY} models=a key=team-a",
     ],
 )
 def test_a_mistake_disables_only_its_key(line: str) -> None:
@@ -84,6 +88,10 @@ def test_a_limit_typed_after_a_key_applies_and_is_deployed_in_the_safe_form() ->
         *((f"models={both}", "a b") for both in ("a, b", "a ,b", " a , b,", "a;b", '"a, b"', "['a', 'b']")),
         *((f"models=a{end}", "a") for end in (" team=x", " rmp=3", " admin=true", ",b*", ",*", " not b")),
         *((f"models=a{remark}", "a") for remark in (" ; b is not allowed", "; b later", " // models=b")),
+        *((f"models=a{remark}", "a") for remark in (", b is forbidden", ", b, c are not", ";b is not")),
+        *((f"models=a,{pattern}", "a") for pattern in ("q-(x,y,z)", "q-<x,y,z>", '"q-{x,y,z}"')),
+        *((f"models=a, b {unknown}", "a b") for unknown in ("max_token=100", "secret=team-a")),
+        *((f"models={both} for tests", "a b") for both in ("a,b", '"a, b"')),
         ("Models=Chat", "Chat"),
         ('models="a", "Qwen/Qwen3-Coder-30B"', "a Qwen/Qwen3-Coder-30B"),
         ("models=a, qwen3-coder-30b,b", "a qwen3-coder-30b b"),
@@ -101,6 +109,24 @@ def test_a_line_that_begins_with_its_key_opens_just_its_names(typed: str, names:
     corrected = mistake.split("`")[1].replace("KEY", KEY).encode()
     assert parse_keys(corrected).errors == []
     assert accepted(corrected, KEY).models == (None if ",*" in typed else expected.models)
+
+
+def test_names_may_look_like_keys() -> None:
+    line = f"{KEY} name=team20260101a models=qwen3coder30b".encode()
+    assert accepted(line, KEY).models == ("qwen3coder30b",)
+
+
+@pytest.mark.parametrize("typed", ["models = a", "models: a", "model=a", "--models a", "name=x,models=a"])
+def test_a_limit_that_is_not_read_warns_that_all_models_are_open(typed: str) -> None:
+    line = f"{KEY} {typed}".encode()
+    assert accepted(line, KEY).models is None
+    (mistake,) = parse_keys(line).errors
+    assert "opens ALL models," in mistake
+    assert "models= or a # comment" in mistake
+
+    running = parse_keys(line, parse_keys(LINE.encode()).lines)
+    assert running.by_name["app"][0].models == ("sql", "qwen3:4b")
+    assert "opens ALL models after a restart" in running.errors[0]
 
 
 @pytest.mark.parametrize("other", [f"{KEY} admin=true", f"{KEY} models=chat,sql,qwen3:4b"])

@@ -152,7 +152,7 @@ def test_an_invalid_line_does_not_hold_back_a_revocation(
     assert auth.malformed
     first, second = (record.message for record in caplog.records if record.levelname == "ERROR")
     assert "line 1: rpm=" in first
-    assert first.endswith("its key works, but maybe with other limits")
+    assert first.endswith("its key opens ALL models, and may have other limits")
     assert "line 3: what follows" in second
     assert second.endswith("is ignored")
     assert "sk-" not in caplog.text

@@ -59,7 +59,8 @@ _CONTROL: Final = re.compile(rb"[\x00-\x1f\x7f]")
 _KEY: Final = b"key="
 _MODELS: Final = b"models="
 _KEY_LIKE: Final = re.compile(r"(?<![-\w/])sk-.{13}|(?=[A-Za-z]{0,11}[0-9])[A-Za-z0-9]{12}")
-_KEY_LABEL: Final = re.compile(rb"[-\w]*(key|token|secret|password)=", re.IGNORECASE)
+_KEY_LABEL: Final = re.compile(r"(key|token|secret|password|bearer)=", re.IGNORECASE)
+_NAMES: Final = re.compile(r"(name|models)=[^=]*", re.IGNORECASE)
 
 
 class KeyNumbers:
@@ -257,7 +258,8 @@ def _judge_plain(secret: bytes, words: list[bytes], previous: KeyLine | None) ->
         if not _begins_with_key(secret, words):
             return _IGNORED, f"{error}; the line is ignored"
         line = replace(previous or _valid_part(secret, words), admin=False)
-        return line, f"{error}; its key works, but maybe with other limits"
+        when = "" if line.models is None else " after a restart"
+        return line, f"{error}; its key opens ALL models{when}, and may have other limits"
     for form, extra in _NOT_ONE_KEY.items():
         if form.fullmatch(secret):
             return line, f"the whole word counts as one key, with the {extra}"
@@ -300,7 +302,7 @@ def _judge_limited(secret: bytes, words: list[bytes], previous: KeyLine | None) 
 def _has_key_first(words: list[bytes], typed: TypedModels) -> bool:
     """Tell whether the first word of a line with `models=` is its key, and no label of a later word."""
     first, *rest = words
-    if first.lower().startswith((_KEY, _MODELS)) or any(map(_KEY_LABEL.match, rest)):
+    if first.lower().startswith((_KEY, _MODELS)) or _values(_KEY, rest) or _has_labelled_key(words):
         return False
     unlisted = set(typed.other_words)
 
@@ -308,6 +310,15 @@ def _has_key_first(words: list[bytes], typed: TypedModels) -> bool:
         return not (word in unlisted or b"=" in word or _KEY_LIKE.search(word.decode("utf-8", "replace")))
 
     return _begins_with_key(first, [word for word in rest if not holds_only_names(word)])
+
+
+def _has_labelled_key(words: list[bytes]) -> bool:
+    """Tell whether a later `x=VALUE` may hold the key. Its label counts only if no word looks like a key."""
+    first, *rest = (word.decode("utf-8", "replace") for word in words)
+    labelled = " ".join(word for word in rest if "=" in word and not _NAMES.fullmatch(word))
+    if _KEY_LIKE.search(labelled):
+        return True
+    return bool(_KEY_LABEL.search(labelled)) and not _KEY_LIKE.search(first)
 
 
 def _meant(typed: TypedModels) -> KeyLine:
@@ -407,10 +418,10 @@ def _parse_line(secret: bytes, words: list[bytes]) -> KeyLine:
     found: dict[str, str] = {}
     for word in words:
         name, separator, value = word.decode("utf-8", "replace").partition("=")
-        if not separator or name not in _ATTRIBUTES:
+        if not separator or name not in _ATTRIBUTES or "=" in value:
             raise ValueError(
-                "what follows the key must be name=, rpm=, tpm=, concurrent=, admin= or a # comment, "
-                "separated by blanks"
+                "what follows the key must be name=, rpm=, tpm=, concurrent=, admin=, models= "
+                "or a # comment, separated by blanks"
             )
         if name in found:
             raise ValueError(f"{name}= is there twice")
