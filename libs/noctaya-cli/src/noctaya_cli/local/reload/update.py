@@ -106,9 +106,9 @@ class Update:
     @property
     def _mode(self) -> Mode | None:
         """How the wanted revision is probed; None if it is not."""
-        if self._status is None or self._excuse:
+        if self._status is None:
             return None
-        if self._status.state is UpdateState.VERIFIED and self._unanswered:
+        if self._excuse or (self._status.state is UpdateState.VERIFIED and self._unanswered):
             return Mode.WATCH
         if self._status.state in {UpdateState.UNPROVEN, UpdateState.VERIFIED, UpdateState.ROLLED_BACK}:
             return None
@@ -162,7 +162,8 @@ class Update:
                 self._advance(Seen(former=record))
             self._good = _Good(self._wanted, record)
             return
-        seen = tried.judge(time.monotonic(), needs_answer=self._mode is not None, good=self.way_back)
+        needs_answer = self._mode in {Mode.PROVE, Mode.PROVE_OR_SERVE}
+        seen = tried.judge(time.monotonic(), needs_answer=needs_answer, good=self.way_back)
         if seen.served:
             record = self._record(tried)
             self._good = _Good(self._wanted, record)
