@@ -15,7 +15,7 @@ from noctaya_operator.cluster.symptoms import BackendState, Finding
 from noctaya_operator.decide.orders import Orders
 from noctaya_operator.decide.repair.effects import repair_progress, unrepaired
 from noctaya_operator.decide.rollout import Rollout
-from noctaya_operator.decide.standby import switch_notes
+from noctaya_operator.decide.standby import backend_waits
 from noctaya_operator.decide.weights import WeightsDecision
 from noctaya_operator.decide.writes import Write
 from noctaya_operator.facts.facts import Facts, FrontendFacts
@@ -34,6 +34,8 @@ from noctaya_operator.kube.objects import Object, annotations_of, deleting, meta
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
+
+_STANDBY_WAITS = "standby is not on yet: the engine changes when every gateway Pod has the new settings"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -107,7 +109,7 @@ def outcome_of(
         image_trouble(facts) if scaled_object else "",
         *(replacement.note for replacement in weights.replaced),
         *_unused_claim_notes(facts, judgment.backend),
-        *switch_notes(facts, orders.plan),
+        _STANDBY_WAITS if backend_waits(facts, orders.plan) else "",
         *kueue_notes(facts),
         # Only the download shows whether the weights fit the memory of a sleeper.
         memory_note(facts.plan.service, facts.plan.runtime, prewarm.bytes_total if prewarm else None),

@@ -79,12 +79,6 @@ def without_overlap(rendered: Rendered, facts: Facts) -> Rendered:
     return replace(rendered, object=rendered.object | {"spec": spec})
 
 
-def switch_notes(facts: Facts, plan: ServicePlan) -> tuple[str, ...]:
-    """For the status, while the engine runs without the standby that its spec asks for."""
-    waits = "standby is not on yet: the engine changes when every gateway Pod has the new settings"
-    return (waits,) if backend_waits(facts, plan) else ()
-
-
 def switch_recheck(facts: Facts, plan: ServicePlan) -> float | None:
     """Seconds until the next look at a switch in progress, which time alone may complete."""
     turning_off = plan.engine.supervised and plan.serving.standby is None

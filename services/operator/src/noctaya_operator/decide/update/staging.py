@@ -40,7 +40,7 @@ from noctaya_operator.kube.objects import (
     controlled_by,
     created_at,
     deleting,
-    time_of,
+    metadata_of,
 )
 from noctaya_operator.kube.pods import INIT, MAIN, active, container_statuses, is_ready, node_of, state_of
 from noctaya_operator.ownership import check_ownership, is_orphan_of
@@ -369,5 +369,4 @@ def _failed(failure: Failure) -> Staging:
 
 
 def _age(obj: Object, facts: Facts) -> float:
-    began = time_of((obj.get("status") or {}).get("startTime")) or created_at(obj, facts.now)
-    return (facts.now - began).total_seconds()
+    return facts.age((obj.get("status") or {}).get("startTime") or metadata_of(obj).get("creationTimestamp"))
