@@ -8,7 +8,6 @@ from contextlib import AbstractContextManager
 from typing import Any
 from unittest.mock import patch
 
-from noctaya_operator import operator
 from noctaya_operator.kube.controller import Controller, Result
 from noctaya_operator.kube.objects import Key
 
@@ -17,17 +16,19 @@ _LIMITS = (2.5, 12.5, 35.5, 100.5, 400.5, 2000.5)
 
 
 def counting_passes(counts: Counter[str]) -> AbstractContextManager[object]:
-    def controller(
-        name: str, reconcile: Callable[[Key], Awaitable[Result]], **options: Any
-    ) -> Controller[Key]:
+    initialise = Controller.__init__
+
+    def with_counter(
+        controller: Controller[Key], name: str, reconcile: Callable[[Key], Awaitable[Result]], **options: Any
+    ) -> None:
         async def counted(key: Key) -> Result:
             result = await reconcile(key)
             counts[f"{name} {_timer(result.requeue_after)}"] += 1
             return result
 
-        return Controller(name, counted, **options)
+        initialise(controller, name, counted, **options)
 
-    return patch.object(operator, "Controller", controller)
+    return patch.object(Controller, "__init__", with_counter)
 
 
 def _timer(delay: float | None) -> str:
