@@ -30,6 +30,8 @@ def status_follows_the_cluster(record: Record) -> Iterator[Broken]:
             yield Broken("4. the status is about an older spec", look.step, metadata["name"], said)
         is_miscounted = look.ready not in {None, status.get("replicas", 0)}
         is_withheld = look.ready and _state(status) in {"Trying", "Failed"}  # until it answers the probe
+        if look.ready and _state(status) == "RolledBack":  # the Pod that has failed it is about to go
+            is_withheld = look.at < moment_of(status["update"]["since"]) + LAG
         if (is_miscounted and not is_withheld) or (status.get("phase"), look.ready) == ("Ready", 0):
             yield Broken("4. the status is wrong about the replicas", look.step, metadata["name"], said)
     for rest in record.rests:
