@@ -182,7 +182,7 @@ def _activations(
     before = facts.status
     last = before.last_activation
     if orders.trial.going_on and not (judgment.backend.ready or (last and last.ended is None)):
-        # Nobody waits for a trial, so only a success is recorded: it tells how long a start takes.
+        # No request waits for a trial, so only a success is recorded: it tells how long a start takes.
         return records_of(before)
     wait = facts.pod_wait
     stuck = wait.message if wait and not (is_passing(wait) or is_queued(judgment.turns)) else None

@@ -103,7 +103,7 @@ class Reflector:
                 running.create_task(stream.run(), name=f"reflector of {self.resource}")
 
     async def run_once_needed(self) -> None:
-        """The same, but only after somebody has set `needed`."""
+        """Wait until `needed` is set, and then watch until cancelled."""
         await self.needed.wait()
         await self.run()
 

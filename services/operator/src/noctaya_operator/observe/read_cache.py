@@ -120,7 +120,7 @@ class ReadCache:
                 entries[name].not_before = now + RETRY_AFTER
 
     def forget_unwanted(self, *, every: float = 0.0) -> None:
-        """Drop the stale entries that nobody has asked for since the last time, if that is `every` s ago."""
+        """Drop the stale entries that no read has used since the last sweep, at most once in `every` s."""
         now = asyncio.get_running_loop().time()
         if now < self._swept + every:
             return
