@@ -11,6 +11,7 @@ from pydantic import BaseModel, ConfigDict, Field, NonNegativeFloat, NonNegative
 from pydantic.alias_generators import to_camel
 
 from noctaya_api.messages.probe import ProbeReport
+from noctaya_api.messages.suspects import SuspectReplica
 
 UNRESPONSIVE_AFTER: Final = 10
 """Seconds from which a status shows an unresponsive replica."""
@@ -69,6 +70,11 @@ class FailingReplica(_Document):
     errors: NonNegativeInt = Field(description="since its last success")
     seconds: NonNegativeInt = Field(description="from the first of them to the last")
     status: NonNegativeInt = Field(default=0, description="of the last one; 502 for a connection that broke")
+    answered_elsewhere: bool = Field(
+        default=True,
+        exclude_if=lambda value: value,
+        description="false unless another replica answers a client that gets these errors",
+    )
 
     @property
     def lasting(self) -> bool:
@@ -221,6 +227,21 @@ class ListedService(_Document):
         exclude_if=lambda value: not value,
         description="ready replicas whose last requests for inference ended with server errors",
     )
+    suspects: tuple[SuspectReplica, ...] = Field(
+        default=(),
+        exclude_if=lambda value: not value,
+        description="replicas that have failed the probe after a suspicion, or that a notice closes",
+    )
+    can_examine: bool = Field(
+        default=False,
+        exclude_if=lambda value: not value,
+        description="whether this gateway reports suspects, and closes the replicas that a notice names",
+    )
+    answered_probe: tuple[str, ...] = Field(
+        default=(),
+        exclude_if=lambda value: not value,
+        description="host and port of the replicas that have answered a probe since they became ready",
+    )
     silent_seconds: NonNegativeInt = Field(
         default=0,
         exclude_if=lambda value: not value,
@@ -259,7 +280,8 @@ class ListedService(_Document):
         """
         if now - self.answered_at > REPLACE_AFTER / 2:
             return []
-        return [each.address for each in self.failing if each.lasting and each.seconds >= REPLACE_AFTER]
+        compared = (each for each in self.failing if each.answered_elsewhere)
+        return [each.address for each in compared if each.lasting and each.seconds >= REPLACE_AFTER]
 
 
 class ServiceList(_Document):

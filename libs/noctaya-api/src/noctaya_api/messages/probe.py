@@ -61,6 +61,10 @@ class ProbeNotice(_Message):
     barred: dict[str, str] = Field(
         default_factory=dict, description="Replicas of a revision that was given up: host or host:port by id."
     )
+    closed: dict[str, str] = Field(
+        default_factory=dict,
+        description="Replicas that get no new requests until they answer: a suspicion's id by host:port.",
+    )
 
     def text(self) -> str:
         """The contents of the file."""
