@@ -75,7 +75,9 @@ def examine(
     for address in sorted(replicas):
         evidence = [each for report in reports for each in report.suspects if each.address == address]
         if address in closed and counting:
-            case = _follow(address, closed[address], evidence, counting, len(reports), has_all_gateways)
+            case = _follow(
+                address, closed[address], evidence, counting, len(reports), has_all_gateways=has_all_gateways
+            )
         else:
             case = _open(evidence, counting)
         if case is not None:
@@ -103,6 +105,7 @@ def _follow(
     evidence: Sequence[SuspectReplica],
     counting: Collection[Symptom],
     gateways: int,
+    *,
     has_all_gateways: bool,
 ) -> Case | None:
     replies = [each for each in evidence if each.id == case_id and each.stage is not Stage.FAILED_BESIDE]
