@@ -1655,6 +1655,39 @@ spec:
                   patched:
                     description: True if the weights are intact, but a file like config.json has changed.
                     type: boolean
+                  replaced:
+                    description: The last running engine that this repair has replaced.
+                    properties:
+                      count:
+                        description: Replacements in a row, each within two hours of the one before.
+                        minimum: 1
+                        type: integer
+                      log:
+                        description: The end of its log, with known secrets masked.
+                        type: string
+                      message:
+                        description: Why it was replaced.
+                        type: string
+                      node:
+                        description: The node on which it ran.
+                        type: string
+                      pod:
+                        description: Its Pod, or its replica on one machine.
+                        type: string
+                      reason:
+                        description: RequestsFailing or EngineSilent.
+                        type: string
+                      time:
+                        description: When it was replaced.
+                        format: date-time
+                        type: string
+                    required:
+                    - pod
+                    - time
+                    - reason
+                    - message
+                    - count
+                    type: object
                   revision:
                     description: Identifies the engine's settings.
                     type: string

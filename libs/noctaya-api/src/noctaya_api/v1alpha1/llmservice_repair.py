@@ -1,4 +1,4 @@
-"""What the operator reports about the repair of a model that doesn't start."""
+"""What the operator reports about the repair of a model that doesn't start, or has stopped answering."""
 
 from __future__ import annotations
 
@@ -31,6 +31,18 @@ class RepairStep(StrEnum):
     POD = "Pod"
 
 
+class ReplacedEngine(KubeModel):
+    """A running engine that was replaced because it had stopped answering."""
+
+    pod: str = Field(description="Its Pod, or its replica on one machine.")
+    time: Timestamp = Field(description="When it was replaced.")
+    reason: str = Field(description="RequestsFailing or EngineSilent.")
+    message: str = Field(description="Why it was replaced.")
+    count: int = Field(ge=1, description="Replacements in a row, each within two hours of the one before.")
+    node: str | None = Field(default=None, description="The node on which it ran.")
+    log: str | None = Field(default=None, description="The end of its log, with known secrets masked.")
+
+
 class RepairStatus(KubeModel):
     """What the operator has tried for one failure."""
 
@@ -53,4 +65,7 @@ class RepairStatus(KubeModel):
     obstacle: str | None = Field(default=None, description="Why the download fails.")
     patched: bool | None = Field(
         default=None, description="True if the weights are intact, but a file like config.json has changed."
+    )
+    replaced: ReplacedEngine | None = Field(
+        default=None, description="The last running engine that this repair has replaced."
     )

@@ -223,8 +223,13 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     ObservationReason.REQUESTS_FAILING: Remedy(
         "The engine passes its health checks, but its last requests all ended with a server error.",
-        "Read `noctaya logs SERVICE`; often memory is short. The next successful request clears this "
-        "problem, and `noctaya stop SERVICE` replaces the engine.",
+        "Read `noctaya logs SERVICE`; often memory is short. Noctaya replaces the engine if it also fails a "
+        "test request alone. `noctaya stop SERVICE` replaces it in any case.",
+    ),
+    ObservationReason.ENGINE_SILENT: Remedy(
+        "The engine passes its health checks, but requests get no output. It may be very slow, or stuck.",
+        "Read `noctaya logs SERVICE`. With `spec.endpoint.stallTimeout`, Noctaya replaces a stuck engine. "
+        "`noctaya stop SERVICE --now` ends it at once.",
     ),
     ObservationReason.STREAM_SILENT: Remedy(
         "The engine passes its health checks, but has sent nothing on a running stream for a long time.",
