@@ -118,6 +118,20 @@ class ResumedConversations(_Document):
     )
 
 
+class RefusedAdapter(_Document):
+    """A version of an adapter that a working replica can't load."""
+
+    address: str = Field(description="host and port of that replica")
+    message: str = Field(description="the engine's words")
+
+
+class ListedAdapters(_Document):
+    """The engines' word on the versions in the table of variants, by their NAME-DIGEST."""
+
+    answered: tuple[str, ...] = ()
+    refused: Mapping[str, RefusedAdapter] = Field(default_factory=dict)
+
+
 class ListedService(_Document):
     """One service at one gateway."""
 
@@ -266,6 +280,11 @@ class ListedService(_Document):
         default="",
         exclude_if=lambda value: not value,
         description="why the last save or restore of a conversation failed or was skipped",
+    )
+    adapters: ListedAdapters | None = Field(
+        default=None,
+        exclude_if=lambda value: value is None,
+        description="which versions of adapters have answered through this gateway, and which were refused",
     )
     probe: ProbeReport | None = Field(
         default=None,

@@ -1,12 +1,13 @@
 """From a service's variants and the checks of their adapters to the gateway's table and the status."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from noctaya_api.messages.variants import AdapterEntry, VariantEntry, VariantTable
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import Variant, VariantState, VariantStatus
 
+from noctaya_core.adapter_verdicts import UNTRIED, Verdict
 from noctaya_core.engine._adapter_flags import adapter_support
 from noctaya_core.engine.adapters import AdapterSupport, AdapterVersion, EngineAdapters
 from noctaya_core.engine.description import Format
@@ -23,6 +24,28 @@ class AdapterResult:
     """Whether the adapter that the spec names has not been checked yet."""
     failure: str = ""
     """Why the last attempt failed."""
+    verdicts: Mapping[str, Verdict] = field(default_factory=dict, hash=False)
+    """The engine's word on the versions, by folder."""
+
+    def verdict(self, version: AdapterVersion) -> Verdict:
+        """Look up the engine's word on a version."""
+        return self.verdicts.get(version.folder, UNTRIED)
+
+    @property
+    def candidates(self) -> list[AdapterVersion]:
+        """The versions that the engine has not refused, newest first."""
+        return [version for version in self.versions if not self.verdict(version).refusal]
+
+    @property
+    def proven(self) -> AdapterVersion | None:
+        """The newest version that has answered."""
+        return next((version for version in self.versions if self.verdict(version).has_answered), None)
+
+    @property
+    def kept(self) -> set[str]:
+        """The folders that stay on the disk even if no engine knows them."""
+        versions = (*self.versions[:1], *self.candidates[:1], self.proven)
+        return {version.folder for version in versions if version}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,7 +91,7 @@ def wanted_adapters(
         return None
     newest: list[AdapterVersion] = []
     for name in results.keys() & names:
-        usable = [version for version in results[name].versions if not support.refusal(version)]
+        usable = [version for version in results[name].candidates if not support.refusal(version)]
         newest += usable[:1]
     return support.for_engine(newest, directory, rank=rank, is_shared=is_shared)
 
@@ -102,8 +125,13 @@ def _report_adapter(name: str, result: AdapterResult, engines: Engines) -> tuple
     # An engine that loads on demand would find the new folder also while its slots are too small for it.
     if engines.wanted and engines.wanted.versions and not engines.failure:
         offered.insert(0, _newest_in(engines.wanted, result))
+    if result.proven and engines.serving and engines.serving.applies(result.proven):
+        offered.append(result.proven)  # it answers the request at which the engine refuses a newer one
     folders = dict.fromkeys(version.folder for version in offered if version)
-    entry = AdapterEntry(folders=tuple(folders), coming=state is VariantState.PENDING, message=message)
+    is_refused = any(result.verdict(newest).refusal for newest in result.versions[:1])
+    awaits_previous = is_refused and serving is None and bool(folders)
+    is_coming = state is VariantState.PENDING or awaits_previous
+    entry = AdapterEntry(folders=tuple(folders), coming=is_coming, message=message)
     return entry, VariantStatus(
         name=name,
         state=state,
@@ -114,7 +142,7 @@ def _report_adapter(name: str, result: AdapterResult, engines: Engines) -> tuple
 
 
 def _newest_in(engine: EngineAdapters | None, result: AdapterResult) -> AdapterVersion | None:
-    return next(filter(engine.applies, result.versions), None) if engine else None
+    return next(filter(engine.applies, result.candidates), None) if engine else None
 
 
 def _state(
@@ -130,6 +158,6 @@ def _state(
     newest = result.versions[0]
     if newest == serving:
         return VariantState.READY, ""
-    if cause := engines.support.refusal(newest) or engines.failure:
+    if cause := engines.support.refusal(newest) or result.verdict(newest).refusal or engines.failure:
         return VariantState.FAILED, cause
     return VariantState.PENDING, "its adapter waits for an update of the engine"

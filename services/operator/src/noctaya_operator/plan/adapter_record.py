@@ -17,6 +17,7 @@ from noctaya_api import names
 from noctaya_api.messages.adapters import GGUF_FILE, folder_name
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import AdapterSource
+from noctaya_core.adapter_verdicts import UNTRIED, Verdict
 from noctaya_core.engine.adapters import AdapterVersion, EngineAdapters
 from pydantic import TypeAdapter
 
@@ -60,6 +61,7 @@ class Version:
     setback: Setback | None = None
     is_withdrawn: bool = False
     """Whether its variant was removed, so that it stays only because an engine's flags name it."""
+    verdict: Verdict = UNTRIED
 
     @property
     def folder(self) -> str:

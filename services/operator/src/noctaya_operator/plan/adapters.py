@@ -156,4 +156,5 @@ def results_of(
         else:
             is_unsure = any(each.presence is Presence.UNSURE for each in own[:1])
             results[name] = AdapterResult(versions=usable, is_pending=is_unsure)
+        results[name] = replace(results[name], verdicts={each.folder: each.verdict for each in own})
     return results
