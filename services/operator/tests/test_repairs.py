@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
+import pytest
 from samples import OCI
 from world import Defect, Node, Weights, World, simulated
 from world.combinations import cases
@@ -245,7 +246,37 @@ async def test_a_model_that_is_bound_to_a_broken_gpu_names_the_node_and_returns_
         await assert_answers(world)
 
 
+@pytest.mark.parametrize("fault", ["has_broken_driver", "lacks_cdi_devices", "has_occupied_gpus"])
+@simulated
+async def test_a_model_leaves_a_node_whose_gpu_it_cannot_get(fault: str) -> None:
+    async with slept("shared") as world:
+        setattr(world.state.nodes["gpu-1"], fault, True)
+        await assert_answers(world)
+        assert world.status()["repair"]["steps"] == ["Node"]
+
+
+@simulated
+async def test_kernels_that_nobody_may_remove_are_named_instead_of_the_driver() -> None:
+    async with slept("local") as world:
+        cache_of(world).cut_private_kernels(owner=0)
+        assert not (await world.ask()).ok
+        assert "can't be removed: Permission denied" in world.message("Degraded")
+        assert "driver" not in world.message("Degraded")
+
+
 # All repairs
+
+
+@simulated
+async def test_a_new_pod_is_tried_if_nothing_else_can_be_repaired() -> None:
+    async with World() as world:
+        await world.create(cache={"prewarm": True}, scaling={"min": 1})
+        (await world.ask()).pod.has_full_shm = True
+        await world.settle(60)
+        world.crash_engines("chat")
+        await world.settle(300)
+        assert world.status()["repair"]["steps"] == ["Check", "Pod"]
+        await assert_answers(world)
 
 
 @simulated

@@ -1637,6 +1637,9 @@ spec:
                   avoidedNode:
                     description: The node that new replicas stay away from.
                     type: string
+                  checkError:
+                    description: Why the last check could not do its work.
+                    type: string
                   commit:
                     description: The commit that a download asks for first.
                     type: string
@@ -1652,6 +1655,12 @@ spec:
                   obstacle:
                     description: Why the download fails.
                     type: string
+                  owner:
+                    description: The user who owns files that the check could not remove. It runs again
+                      as that user.
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
                   patched:
                     description: True if the weights are intact, but a file like config.json has changed.
                     type: boolean

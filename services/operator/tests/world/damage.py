@@ -64,6 +64,12 @@ class Cache:
             if path.endswith(KERNELS):
                 disk.files[path] = file._replace(wear=Wear.CUT)
 
+    def cut_private_kernels(self, owner: int = 1000) -> None:
+        """The kernels belong to the image's own user, on a volume that ignores `fsGroup`."""
+        for disk, path, file in self._entries():
+            if path.endswith(KERNELS):
+                disk.files[path] = file._replace(wear=Wear.CUT, owner=owner)
+
     def patch(self) -> None:
         """Somebody edits the configuration of each prewarmed model, and adds a file to it."""
         patch = File(wear=Wear.PATCHED, edited_at=wall())

@@ -38,6 +38,8 @@ class File(NamedTuple):
     wear: Wear | None = None
     edited_at: float = float("inf")
     """When it was patched or cut."""
+    owner: int | None = None
+    """The only user who may remove it."""
     adapter: Adapter | None = None
     base: str = ""
     """The model that an adapter's configuration names."""

@@ -3,6 +3,7 @@
 import os
 import time
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 from noctaya_api.model_source import parse_model_source
@@ -171,6 +172,30 @@ def test_kernels_go_only_if_the_weights_are_intact(served: Served, target: Path,
     assert findings(target, ours) == "kernels"
     assert findings(target, ours) == ""
     assert list(ours.parent.iterdir()) == [theirs]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as two users")
+@pytest.mark.parametrize("mode", [0o755, 0o700])
+def test_kernels_of_another_user_name_their_owner_who_can_remove_them(mode: int) -> None:
+    def checked_by(user: int) -> dict[str, object]:
+        run = Run(settings())
+        os.seteuid(user)
+        try:
+            check(run, marker=None, kernels=kernels)
+        finally:
+            os.seteuid(0)
+        return describe(run, None)
+
+    with TemporaryDirectory(dir="/tmp") as cache:  # pytest's folders are closed to other users
+        kernels = Path(cache, "compiled/vllm-1")
+        (kernels / "graph").mkdir(parents=True)
+        for path in (kernels, *kernels.parents[:2]):
+            os.chown(path, 1000, 1000)
+            path.chmod(mode)
+        report = checked_by(65532)
+        assert report["obstacle"] == f"{kernels} can't be removed: Permission denied"
+        assert report["owner"] == 1000
+        assert checked_by(1000)["findings"] == "kernels"
 
 
 def test_nothing_but_kernels_is_removed(tmp_path: Path) -> None:

@@ -69,3 +69,10 @@ class RepairStatus(KubeModel):
     replaced: ReplacedEngine | None = Field(
         default=None, description="The last running engine that this repair has replaced."
     )
+    check_error: str | None = Field(default=None, description="Why the last check could not do its work.")
+    owner: int | None = Field(
+        default=None,
+        ge=1,
+        le=2**31 - 1,
+        description="The user who owns files that the check could not remove. It runs again as that user.",
+    )

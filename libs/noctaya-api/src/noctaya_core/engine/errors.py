@@ -80,7 +80,7 @@ CAUSES: Final = (
     Cause(
         name="AcceleratorInUse",
         remedy="another process holds accelerator memory: stop it, or lower --gpu-memory-utilization",
-        signs=("free memory on device",),
+        signs=("free memory on device", "memory capacity is unbalanced", "busy or unavailable"),
     ),
     Cause(
         name="AcceleratorMemory",
@@ -122,6 +122,15 @@ CAUSES: Final = (
         remedy="the accelerator does not support this number format: use --dtype float16 or another "
         "quantisation",
         signs=("bfloat16 is only supported on gpus", "not supported for the current gpu"),
+    ),
+    Cause(
+        name="BrokenDriver",
+        remedy="the accelerator's driver does not work, as after an upgrade without a reboot: reload the "
+        "driver, or reboot the machine",
+        signs=(
+            *("driver/library version mismatch", "unsupported display driver / cuda driver combination"),
+            *("nvidia-container-cli: (initialization|device|detection) error", "unresolvable cdi devices"),
+        ),
     ),
     Cause(
         name="NoAccelerator",

@@ -14,12 +14,13 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
-from noctaya_core.engine.errors import error_line, known_cause, log_excerpt
+from noctaya_core.engine.errors import Cause, error_line, known_cause, log_excerpt
 
 from noctaya_operator.kube.objects import Key, Object, condition_of, key_of, labels_of, time_of
 from noctaya_operator.kube.pods import container_runs, container_status, is_ready, state_of
 
 OUT_OF_MEMORY: Final = "OOMKilled"
+_START_ERRORS: Final = frozenset({"StartError", "ContainerCannotRun"})
 
 
 @dataclass(frozen=True, kw_only=True, order=True)
@@ -55,20 +56,32 @@ def is_loaded(pod: Object) -> bool:
 
 
 def failed_to_start(pod: Object) -> bool:
-    """Whether the Pod has not been ready since before the start of an engine that has ended."""
+    """Tell whether a Pod's engine could not be started, or has ended without ever being ready."""
+    if is_ready(pod):
+        return False
     status = container_status(pod, names.CONTAINER_SERVING)
     end = state_of(status, "terminated") or state_of(status, "terminated", "lastState") or {}
-    began, unready = (
-        time_of(end.get("startedAt")),
-        time_of(condition_of(pod, "Ready").get("lastTransitionTime")),
-    )
-    return not is_ready(pod) and began is not None and unready is not None and unready <= began
+    # Such a container has never run, so its `startedAt` lies in 1970.
+    if end.get("reason") in _START_ERRORS or creation_failure(pod):
+        return True
+    began = time_of(end.get("startedAt"))
+    unready = time_of(condition_of(pod, "Ready").get("lastTransitionTime"))
+    return began is not None and unready is not None and unready <= began
+
+
+def creation_failure(pod: Object) -> Cause | None:
+    """Find the known cause for which the engine's container can't be created. That leaves no crash."""
+    waiting = state_of(container_status(pod, names.CONTAINER_SERVING), "waiting") or {}
+    if waiting.get("reason") != "CreateContainerError":
+        return None
+    return known_cause(str(waiting.get("message") or ""))
 
 
 def engine_failure(crash: Crash, log: str, *, unreadable: str = "") -> EngineFailure:
     """The record of a crash. `unreadable` says why there is no log."""
     line = error_line(log) or error_line(crash.message)
-    cause, silence = known_cause(line), unreadable or "it printed nothing"
+    cause = known_cause(line) or known_cause(crash.message)
+    silence = unreadable or "it printed nothing"
     name, remedy = (cause.name, cause.remedy) if cause else (None, None)
     if crash.reason == OUT_OF_MEMORY:
         line, name, remedy = "it was killed for lack of memory", OUT_OF_MEMORY, "raise resources.memory"

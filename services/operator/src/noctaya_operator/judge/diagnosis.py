@@ -17,7 +17,7 @@ from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, EngineFail
 from noctaya_core.engine.errors import CAUSES
 
 from noctaya_operator.cluster.conditions import records_of
-from noctaya_operator.cluster.crashes import Crash, failed_to_start, last_crash
+from noctaya_operator.cluster.crashes import Crash, creation_failure, failed_to_start, last_crash
 from noctaya_operator.cluster.symptoms import Finding, pod_symptom
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.pod_wait import cache_advice
@@ -47,8 +47,13 @@ _BY_CAUSE: Final[Mapping[str | None, Suspect]] = {
     "UnknownArchitecture": Suspect.WEIGHTS,
     "AcceleratorInUse": Suspect.NODE,
     "AcceleratorTooOld": Suspect.NODE,
+    "BrokenDriver": Suspect.NODE,
     "NoAccelerator": Suspect.NODE,
     "OtherProcessor": Suspect.NODE,
+    # The revision has fitted before, so something else may occupy the memory. Only vLLM says that.
+    "AcceleratorMemory": Suspect.NODE,
+    "ContextTooLarge": Suspect.NODE,
+    "HostMemory": Suspect.NODE,
 }
 """Every other known cause lies in the settings."""
 
@@ -94,10 +99,10 @@ def diagnose(pod: Object, facts: Facts) -> Diagnosis:
     blame = None
     if found_empty_cache:
         blame = Blame(node=node_of([pod]), suspects=Suspect.EMPTY_CACHE)
+    elif (cause := creation_failure(pod)) and not facts.can_roll_back:
+        blame = Blame(node=node_of([pod]), suspects=_suspects(cause.name, facts))
     elif crash and said and failed_to_start(pod) and not facts.can_roll_back:
-        suspects = _BY_CAUSE.get(said.cause, Suspect.NOTHING)
-        if not has_served(facts):
-            suspects &= Suspect.WEIGHTS
+        suspects = _suspects(said.cause, facts)
         blame = Blame(node=node_of([pod]), suspects=suspects, may_pass=crash.is_first and not is_hopeless)
     return Diagnosis(
         pod=pod,
@@ -132,6 +137,11 @@ def last_load(facts: Facts) -> datetime | None:
     times = [time_of(start.started) for start in starts if not start.resident]
     times += [created_at(pod, facts.now) for pod in filter(is_ready, facts.backend_pods)]
     return max(filter(None, times), default=None)
+
+
+def _suspects(cause: str | None, facts: Facts) -> Suspect:
+    suspects = _BY_CAUSE.get(cause, Suspect.NOTHING)
+    return suspects if has_served(facts) else suspects & Suspect.WEIGHTS
 
 
 def _misses_weights(pod: Object) -> bool:

@@ -33,8 +33,8 @@ REVISION_GONE: Final = "RevisionGone"
 """The agent's reason when the source no longer has the pinned content."""
 _UNANSWERED: Final = re.compile(r'(Get|Head|Post) "https://(?P<host>[\w.-]{1,253})[^"]*": (?!dial tcp)')
 """Go's error for a request without an answer. Only a direct connection fails with a bare `dial tcp`."""
-_COUNTS: Final = ("bytes_done", "bytes_total", "bytes_per_second", "eta_seconds", "attempt", "code")
-_TEXTS: Final = ("current_file", "message", "reason", "revision", "digest", "findings", "remark")
+_COUNTS: Final = ("bytes_done", "bytes_total", "bytes_per_second", "eta_seconds", "attempt", "code", "owner")
+_TEXTS: Final = ("current_file", "message", "reason", "revision", "digest", "findings", "remark", "obstacle")
 _JSON_NAMES: Final = {field: to_camel(field) for field in (*_COUNTS, *_TEXTS)}
 
 
@@ -113,6 +113,10 @@ class Report:
     digest: str = ""
     findings: str = ""
     remark: str = ""
+    obstacle: str = ""
+    """Why a check could not remove a file."""
+    owner: int | None = None
+    """The user who could."""
 
     @property
     def failure(self) -> bool:

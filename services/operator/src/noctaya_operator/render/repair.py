@@ -39,7 +39,7 @@ def render_repair_job(plan: ServicePlan, args: Sequence[str], repair: RepairStat
     assert plan.cache is not None
     container = agent_container(plan, names.CONTAINER_PREWARM, ["check", *args], own_resources("transfer"))
     container["volumeMounts"] = [volume_mount(CACHE_VOLUME, names.CACHE_MOUNT, read_only=False)]
-    pod = job_pod(plan, _as_the_engine(plan), restarts=False)
+    pod = job_pod(plan, _as_the_engine(plan, repair.owner), restarts=False)
     pod |= {"containers": [container], "volumes": [cache_volume(plan.cache)]}
     pod |= non_empty(tolerations=[*pod.get("tolerations", ()), *device_tolerations(plan.runtime)])
     job = manifest(
@@ -59,13 +59,13 @@ def kernel_directory(plan: ServicePlan, cache: Cache) -> str:
     return f"{names.CACHE_MOUNT}/{mounted}{below}"
 
 
-def _as_the_engine(plan: ServicePlan) -> Object:
+def _as_the_engine(plan: ServicePlan, owner: int | None) -> Object:
     """Make the security context of a Pod that may remove what the engine has written."""
     pod = template_of(with_pod_templates(render_backend(plan), plan.pod_templates))["spec"]
     context: Object = dict(pod.get("securityContext") or {})
     engine = context | (pod["containers"][0].get("securityContext") or {})
-    if "runAsUser" in engine:
-        return context | {"runAsUser": engine["runAsUser"]}
+    if (user := engine.get("runAsUser", owner)) is not None:
+        return context | {"runAsUser": user}
     # The image chooses the user. Without this policy, the kubelet lets the fsGroup write to all its files.
     context.pop("fsGroupChangePolicy", None)
     only_reads = plan.prewarm is not None and plan.prewarm.engine_reads and not plan.serving.keeps_compiled

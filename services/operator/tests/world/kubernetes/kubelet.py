@@ -181,6 +181,11 @@ class _Worker:
 
     async def _create(self, spec: Object) -> Container:
         while True:
+            if self._pod.node.lacks_cdi_devices and spec["name"] == "serving":
+                error = "CDI device injection failed: unresolvable CDI devices nvidia.com/gpu=0"
+                self._wait(spec["name"], "CreateContainerError", error)
+                await self._state.changed()
+                continue
             try:
                 return Container(self._state, self._pod, spec)
             except Missing as error:
@@ -247,6 +252,8 @@ class _Worker:
         if (running := self._containers[name]["state"].get("running")) is None:
             return
         ended = running | {"exitCode": ending.code, "reason": ending.reason, "finishedAt": timestamp()}
+        if ending.reason == "StartError":
+            ended["startedAt"] = "1970-01-01T00:00:00Z"
         if ending.message:
             ended["message"] = ending.message
         for is_previous in (True, False):

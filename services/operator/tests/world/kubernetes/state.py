@@ -44,6 +44,12 @@ class Node:
     """So many of the next engines find the GPU's memory still in use."""
     has_broken_gpus: bool = False
     """They give ECC errors, and Kubernetes still offers them."""
+    has_broken_driver: bool = False
+    """It was upgraded without a reboot, so no container with a GPU starts."""
+    lacks_cdi_devices: bool = False
+    """Its container runtime doesn't know the GPUs, so no engine's container is created."""
+    has_occupied_gpus: bool = False
+    """A process that Kubernetes doesn't know holds their memory."""
     images: set[str] = field(default_factory=set)
     host_paths: dict[str, Disk] = field(default_factory=lambda: defaultdict(Disk))
 
@@ -68,6 +74,8 @@ class Pod:
     """Those that run."""
     shares: dict[int, float] = field(default_factory=dict)
     """The MiB that HAMi has given it, by the GPU's index."""
+    has_full_shm: bool = False
+    """Whether an engine has left /dev/shm full, which outlasts its container."""
     may_use_device: bool = True
     """With standby: false while another resident computes there."""
 

@@ -141,11 +141,16 @@ async def _check(container: Container) -> None:
     if "--repository" in container.words:
         findings += await _check_hub_cache(container)
     kernels = container.value("--kernels")
+    report = {"code": 0, "reason": "Done", "message": "the cache was checked"}
     if kernels and {"damaged", "set-aside"}.isdisjoint(findings) and container.files_at(kernels):
         disk, folder = container.locate(kernels, to_write=True)
-        disk.remove(folder)
-        findings.append("kernels")
-    report = {"code": 0, "reason": "Done", "message": "the cache was checked", "findings": " ".join(findings)}
+        owner = container.files_at(kernels)[0].owner
+        if owner in {None, container.pod.spec["securityContext"].get("runAsUser")}:
+            disk.remove(folder)
+            findings.append("kernels")
+        else:
+            report |= {"obstacle": f"{kernels} can't be removed: Permission denied", "owner": owner}
+    report["findings"] = " ".join(findings)
     raise Exit(0, message=json.dumps(report))
 
 

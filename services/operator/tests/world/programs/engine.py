@@ -39,6 +39,9 @@ class _Damaged(Exit):
 
 async def engine(container: Container, received: list[Received]) -> None:
     image = container.state.outside.images[container.spec["image"]]
+    if container.pod.node.has_broken_driver:
+        error = "nvidia-container-cli: initialization error: nvml error: driver/library version mismatch"
+        raise Exit(128, reason="StartError", message=f"failed to create containerd task: {error}: unknown")
     await asyncio.sleep(IMPORT_SECONDS)
     for word in container.words:
         if word.partition("=")[0] in image.unknown_flags:
@@ -105,6 +108,10 @@ async def _load(container: Container, file: File, defect: Defect | None) -> None
     node = container.pod.node
     if node.has_broken_gpus:
         raise _Damaged(Obstacle.GPU, "RuntimeError: CUDA error: uncorrectable ECC error encountered")
+    if node.has_occupied_gpus:
+        raise _Damaged(Obstacle.GPU, "torch.OutOfMemoryError: CUDA out of memory.")
+    if container.pod.has_full_shm:
+        raise Exit(135, "Fatal Python error: Bus error")
     if node.failing_starts:
         node.failing_starts -= 1
         raise Exit(1, "ValueError: Free memory on device (1.2/22.0 GiB) on startup is less than desired")

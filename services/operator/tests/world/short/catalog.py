@@ -132,6 +132,7 @@ _DAMAGE = [
         Incident("rotten weights beside a patch", [*damage("patch"), *damage("rot_weights")], restarts=False)
     ),
     _asleep(Incident("cut kernels", damage("cut_kernels"), restarts=False)),
+    _asleep(Incident("cut kernels of another user", damage("cut_private_kernels"), restarts=False)),
     Incident("lost PVC", damage("lose_claim")),
 ]
 _FAULTS = [

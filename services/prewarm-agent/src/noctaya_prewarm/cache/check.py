@@ -57,7 +57,7 @@ def check(
     if repository:
         run.findings += _check_blobs(run, cache, repository, loaded_at)
     is_intact = {names.FINDING_DAMAGED, names.FINDING_SET_ASIDE}.isdisjoint(run.findings)
-    if kernels is not None and is_intact:
+    if kernels is not None and is_intact and not run.obstacle:
         run.findings += _remove_kernels(run, kernels)
 
 
@@ -111,7 +111,11 @@ def _check_blobs(run: Run, cache: Path, repository: str, loaded_at: int) -> list
         with blob.open("rb") as file:
             if hashlib.file_digest(file, "sha256").hexdigest() == blob.name:
                 continue
-        aside = blob.rename(blob.with_name(aside_name(blob.name, blob.stat())))
+        try:
+            aside = blob.rename(blob.with_name(aside_name(blob.name, blob.stat())))
+        except OSError as error:
+            _report_obstacle(run, blob, error)
+            break
         run.notes += (f"damaged weights were set aside as {aside}",)
         findings = [names.FINDING_SET_ASIDE]
     return findings
@@ -130,18 +134,29 @@ def _weight_blobs(folder: Path, loaded_at: int) -> list[Path]:
 
 
 def _remove_kernels(run: Run, kernels: Path) -> list[str]:
-    # An engine can write here, so a link could lead to anybody's files.
-    if any(path.is_symlink() for path in (kernels, *kernels.parents[:2])):
-        return []
     try:
-        if not kernels.is_dir() or not any(kernels.iterdir()):
+        # An engine can write here, so a link could lead to anybody's files.
+        if any(path.is_symlink() for path in (kernels, *kernels.parents[:2])):
+            return []
+        if not any(kernels.iterdir()):
             return []
         # After the rename, an engine that starts meanwhile can't find half of the files.
         kernels.rename(kernels.with_name(f"{kernels.name}.old-{secrets.token_hex(4)}"))
+    except (FileNotFoundError, NotADirectoryError):
+        return []
     except OSError as error:
-        run.notes += (f"{kernels} can't be removed: {error.strerror}",)
+        _report_obstacle(run, kernels, error)
         return []
     for old in kernels.parent.glob(f"{kernels.name}.old-*"):
         shutil.rmtree(old, ignore_errors=True)
     logger.info("removed", extra={"directory": str(kernels)})
     return [names.FINDING_KERNELS]
+
+
+def _report_obstacle(run: Run, path: Path, error: OSError) -> None:
+    """Report that a path can't be removed, and which user may be able to."""
+    run.obstacle = f"{path} can't be removed: {error.strerror}"
+    run.notes += (run.obstacle,)
+    if isinstance(error, PermissionError):
+        visible = next(filter(os.path.lexists, (path, *path.parents)))
+        run.owner = visible.lstat().st_uid

@@ -42,6 +42,10 @@ class Run:
         """Whether the agent has chosen to leave further copies of the weights out."""
         self.findings: list[str] = []
         """What `check` has found, in words for the operator."""
+        self.obstacle = ""
+        """Why `check` could not remove a file."""
+        self.owner = 0
+        """The user who owns that file, if permission was denied."""
         self.adapters = ""
         """The packed report of `adapters`."""
         self._deadline = clock() + settings.deadline if limited else math.inf

@@ -29,6 +29,10 @@ def describe(run: Run, error: PrewarmError | None) -> dict[str, object]:
     content["reason"] = "Done" if error is None else error.reason
     if run.notes and error is None:
         content["remark"] = names.REMARK_LEFT_OUT if run.has_left_out else names.REMARK_NOTE
+    if run.obstacle:
+        content["obstacle"] = run.obstacle
+    if run.owner:
+        content["owner"] = run.owner
     if run.revision:
         content["revision"] = run.revision
     if run.digest:

@@ -7,6 +7,7 @@ never keeps a model down.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
@@ -21,7 +22,7 @@ from noctaya_operator.judge.diagnosis import Blame, Suspect, has_served, last_lo
 from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, deleting
 from noctaya_operator.kube.pods import container_runs, node_of
 from noctaya_operator.ownership import is_orphan_of
-from noctaya_operator.plan.download import JobState, job_state, last_report
+from noctaya_operator.plan.download import JobState, Report, job_state, last_report
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.repair import kernel_directory, render_repair_job
 from noctaya_operator.watched import pods_of
@@ -46,17 +47,19 @@ def arguments(facts: Facts, suspects: Suspect) -> list[str]:
     return args
 
 
-def findings(facts: Facts, repair: RepairStatus) -> list[str] | None:
-    """Read what the check has found: nothing if it has failed, and None while that is to come."""
+def result(facts: Facts, repair: RepairStatus) -> Report | None:
+    """Read what the check has found, and what has hindered it; None while that is to come."""
     job = _job_of(repair, facts)
     pods = pods_of(job, facts.pods)
+    name = facts.plan.names.repair_job.key.name
     if (report := last_report(pods)) is not None:
-        return report.findings.split()
+        return replace(report, obstacle=report.message) if report.failure else report
     if job_state(job) is JobState.FAILED:
-        return []
-    if any(container_runs(pod, names.CONTAINER_PREWARM) for pod in pods):
+        return Report(obstacle=f"the Job {name} ended without a result")
+    is_running = any(container_runs(pod, names.CONTAINER_PREWARM) for pod in pods)
+    if is_running or facts.age(repair.since) < START_WITHIN:
         return None
-    return None if facts.age(repair.since) < START_WITHIN else []
+    return Report(obstacle=f"the Job {name} did not start within {START_WITHIN:.0f} s")
 
 
 def job_writes(
@@ -73,7 +76,9 @@ def job_writes(
             yield Write(Verb.DELETE, ref, _STEP, job, optional=True)
     elif checking is not None and _has_engine_on(checking.node, facts):
         suspects = found.suspects if found else Suspect.WEIGHTS
-        if RepairStep.WEIGHTS in checking.steps:
+        # The owner has only the engine's own files to see to. A Job's weights were hashed just now.
+        is_hashed = checking.owner is not None and _reads_prewarmed(facts.plan)
+        if is_hashed or RepairStep.WEIGHTS in checking.steps:
             suspects &= Suspect.KERNELS
         if args := arguments(facts, suspects):
             new = render_repair_job(plan, args, checking)
@@ -83,6 +88,10 @@ def job_writes(
 def _has_engine_on(node: str | None, facts: Facts) -> bool:
     """Confirm the record's node. Others can edit the record, and the Job overrides a template's affinity."""
     return any(node_of([pod]) == node for pod in facts.engines)
+
+
+def _reads_prewarmed(plan: ServicePlan) -> bool:
+    return plan.prewarm is not None and plan.prewarm.engine_reads
 
 
 def _weights_arguments(facts: Facts) -> list[str]:

@@ -10,7 +10,7 @@ from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason
 from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus
 
-from noctaya_operator.cluster.crashes import engine_started, last_crash
+from noctaya_operator.cluster.crashes import creation_failure, engine_started, last_crash
 from noctaya_operator.cluster.symptoms import Finding, finding
 from noctaya_operator.decide.repair import check
 from noctaya_operator.decide.repair.steps import AVOID_FOR, witnesses
@@ -97,7 +97,8 @@ def _outdated_pods(facts: Facts, judgment: Judgment, repair: RepairStatus | None
     ]
     if repair is not None and repair.state is RepairState.STARTING:
         newer = witnesses(facts, judgment, repair)
-        pods += [each.pod for each in judgment.pods if each.crash and each not in newer]
+        failed = (each for each in judgment.pods if each.crash or creation_failure(each.pod))
+        pods += [each.pod for each in failed if each not in newer]
     return pods
 
 

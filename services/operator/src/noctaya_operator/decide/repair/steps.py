@@ -21,6 +21,7 @@ from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome
 from noctaya_operator.decide.repair import check, words
 from noctaya_operator.decide.update.record import downloaded_commit
 from noctaya_operator.decide.weights import is_cache_lost
+from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.consent import job_hash
 from noctaya_operator.intent.jobs import brings
@@ -82,6 +83,8 @@ def _useful_steps(found: Blame, repair: RepairStatus, facts: Facts) -> list[Repa
     may_move = Suspect.NODE in suspects and has_other_node(facts, found.node)
     has_own_files = facts.plan.replicas_download and has_served(facts)
     has_new_patch = repair.patched and last_load(facts) is not None
+    is_repairable = bool(repair.steps) or Suspect.NODE in suspects
+    has_same_pod = set(repair.steps) <= {RepairStep.CHECK}  # each other step ends with a new Pod
     steps = [
         # The Pod has found no weights, so there is nothing to check.
         (RepairStep.REFILL, Suspect.EMPTY_CACHE in suspects and has_download),
@@ -91,6 +94,8 @@ def _useful_steps(found: Blame, repair: RepairStatus, facts: Facts) -> list[Repa
         (RepairStep.POD if facts.backend.serving else RepairStep.NODE, may_move),
         # With PerReplica, a new Pod has new weights and no kernels.
         (RepairStep.POD, Suspect.WEIGHTS in suspects and has_own_files and not repair.steps),
+        # The kubelet restarts an engine with the same devices and the same shared memory.
+        (RepairStep.POD, is_repairable and has_same_pod),
         # Somebody may have changed config.json on purpose, so that is undone last, and only if it came
         # after a start that succeeded.
         (RepairStep.WEIGHTS, Suspect.WEIGHTS in suspects and has_new_patch and has_download),
@@ -178,22 +183,31 @@ def _follow_download(repair: RepairStatus, facts: Facts) -> RepairStatus:
 
 
 def _follow_check(repair: RepairStatus, facts: Facts, judgment: Judgment) -> RepairStatus:
-    findings = check.findings(facts, repair)
-    done = [step for found, step in _DONE_BY_CHECK.items() if findings and found in findings]
-    if findings is not None:
-        is_patched = names.FINDING_PATCHED in findings
-        repair = repair.model_copy(update={"steps": [*repair.steps, *done], "patched": is_patched or None})
+    report = check.result(facts, repair)
+    findings = report.findings.split() if report else []
+    done = [step for found, step in _DONE_BY_CHECK.items() if found in findings]
+    if report is not None:
+        is_patched = names.FINDING_PATCHED in findings or repair.patched
+        changes = {
+            "steps": [*repair.steps, *done],
+            "patched": is_patched or None,
+            "check_error": report.obstacle or None,
+        }
+        repair = repair.model_copy(update=changes)
     if _has_started(repair, facts):
         return _repaired(repair, facts)
-    if findings is None:
+    if report is None:
         return repair
 
+    # Only its files tell which user an image runs as.
+    if repair.owner is None and report.owner and report.owner <= MAX_INT32:
+        return _take(RepairStep.CHECK, repair.model_copy(update={"owner": report.owner}), facts)
     if names.FINDING_DAMAGED in findings and _has_download(facts):
         return _take(RepairStep.WEIGHTS, repair, facts)
-    if done:
-        return _enter(RepairState.STARTING, repair, words.begun(repair), facts)
-    if (found := blame_among(witnesses(facts, judgment, repair))) is None:
-        return _enter(RepairState.STARTING, repair, words.NOTHING_FOUND, facts)
+    found = blame_among(witnesses(facts, judgment, repair))
+    if done or found is None:
+        message = words.begun(repair) if done else words.checked(repair)
+        return _enter(RepairState.STARTING, repair, message, facts)
     return _answer(found, repair, facts) or repair
 
 

@@ -11,7 +11,6 @@ from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.service import ServicePlan
 
 SUPERSEDED: Final = "the service or its runtime was edited during the repair"
-NOTHING_FOUND: Final = "the check of the cache has led to no repair"
 _BEGUN: Final = {
     RepairStep.REFILL: "the weights are missing from the cache, so they are downloaded again",
     RepairStep.CHECK: "the engine fails to start on node {node}, so its cache is checked",
@@ -31,7 +30,18 @@ _DONE: Final = {
 
 def begun(repair: RepairStatus) -> str:
     """Say what the last step does, and why."""
-    return _BEGUN[repair.steps[-1]].format(node=repair.node)
+    step = repair.steps[-1]
+    if step is RepairStep.CHECK and repair.check_error and repair.owner:
+        return f"{checked(repair)}; it is repeated as user {repair.owner}"
+    text = _BEGUN[step].format(node=repair.node)
+    return f"{text}; {checked(repair)}" if repair.check_error else text
+
+
+def checked(repair: RepairStatus) -> str:
+    """Say why the check has changed nothing."""
+    if repair.check_error:
+        return f"the check of the cache has failed: {repair.check_error}"
+    return "Noctaya found nothing to repair in the cache"
 
 
 def downloaded(repair: RepairStatus, report: Report | None) -> str:
@@ -50,15 +60,16 @@ def repaired(repair: RepairStatus) -> str:
 
 def failed(repair: RepairStatus, found: Blame, plan: ServicePlan) -> str:
     """Say what has not helped, and what a person can do."""
-    done = _done(repair)
-    tried = f"although {done}" if done else f"and {NOTHING_FOUND}"
+    tried = f"although {_done(repair)}"
     if Suspect.EMPTY_CACHE in found.suspects:
         job = plan.names.prewarm_job.key.name
         remedy = f"check that the cache's volume keeps its files, and delete the Job {job}"
         return f"the engine finds no weights on node {found.node}, {tried}; {remedy}"
     remedy = "`noctaya explain` shows its error"
-    if Suspect.NODE in found.suspects:
-        remedy = f"check that node's accelerator and driver; {remedy}"
+    if repair.check_error:
+        remedy = f"{remedy}; {checked(repair)}"
+    elif Suspect.NODE in found.suspects:
+        remedy = f"check that node's accelerator, driver and free memory; {remedy}"
     return f"the engine fails to start on node {found.node}, {tried}; {remedy}"
 
 
