@@ -168,6 +168,7 @@ authentication:
   # Secret with the API keys of clients, one per line; no authentication if empty.
   secretName: ""
   # Key of the Secret. Each API key may be followed by name=, rpm=, tpm=, concurrent= and admin=.
+  # The line name=NAME key=KEY models=A,B limits a key to those models.
   secretKey: api-key
   # Confirms that an upgrade without `secretName` is meant to remove the API keys of a release that has them.
   removeKeys: false

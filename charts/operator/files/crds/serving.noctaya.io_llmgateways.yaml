@@ -98,7 +98,8 @@ spec:
                     properties:
                       key:
                         description: Secret key with one API key per line, each optionally followed by
-                          name=, rpm=, tpm=, concurrent= and admin=.
+                          name=, rpm=, tpm=, concurrent= and admin=. The line name=NAME key=KEY models=A,B
+                          limits a key to those models.
                         minLength: 1
                         type: string
                       name:

@@ -83,7 +83,7 @@ class SecretKeyRef(KubeModel):
     name: NonEmpty = Field(description="Name of the Secret.")
     key: NonEmpty = Field(
         description="Secret key with one API key per line, each optionally followed by name=, rpm=, tpm=, "
-        "concurrent= and admin=."
+        "concurrent= and admin=. The line name=NAME key=KEY models=A,B limits a key to those models."
     )
 
 
