@@ -100,14 +100,14 @@ def test_no_guide_links_to_a_bug_report() -> None:
     assert re.findall(r"https://\S+/(?:issues|pull|discussions)/\d+", guides) == []
 
 
-def test_the_recipe_for_slow_starts_names_thresholds_that_its_histogram_can_pass() -> None:
+def test_the_runbook_for_slow_starts_names_thresholds_that_its_histogram_can_pass() -> None:
     """Prometheus guesses a quantile between two bounds, and gives none above the last."""
-    recipe = section("Get an alert for slow starts", "guides/recipes.md")
+    runbook = text("operate/monitoring.md").split("### NoctayaActivationSlow\n")[1].split("###")[0]
     rules = yaml.safe_load(text("../examples/observability/rules.yaml"))["spec"]["groups"]
     expressions = {rule.get("alert"): rule["expr"] for group in rules for rule in group["rules"]}
     threshold = expressions["NoctayaActivationSlow"].rpartition("> ")[2]
-    assert f"longer than {threshold} seconds" in recipe
-    named = {float(number) for number in re.findall(r"\d+", recipe)}
+    assert f"longer than {threshold} seconds" in runbook
+    named = {float(number) for number in re.findall(r"\d+\b(?! %)", runbook)}
     assert named == {bound for bound in WAIT_BUCKETS[:-1] if bound >= float(threshold)}
 
 

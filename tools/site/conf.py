@@ -30,7 +30,7 @@ highlight_language = "text"
 smartquotes = False
 
 NAVIGATION = {
-    "Start": "getting-started cluster guides/gpu-machine guides/recipes",
+    "Start": "getting-started cluster guides/gpu-machine questions",
     "Guides": "guides/add-models guides/from-ollama guides/from-llama-swap guides/from-vllm-or-kubeai "
     "guides/clients guides/coding-agents guides/keys "
     "guides/service guides/share-a-gpu guides/schedulers "
@@ -71,6 +71,7 @@ MOVED = {
 }
 """Folders whose README had another address in a release. The former address leads to the new one."""
 redirects = {f"{old}/README": f"{relpath(new, old)}/README.html" for old, new in MOVED.items()}
+redirects["docs/guides/recipes"] = "../questions.html"
 
 
 def setup(app: Sphinx) -> None:

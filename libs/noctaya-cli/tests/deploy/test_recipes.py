@@ -1,4 +1,4 @@
-"""The recipes and the guide "Come from vLLM or KubeAI", read by the real planner."""
+"""The commands that the page of questions leads to, and "Come from vLLM or KubeAI", with the real planner."""
 
 import re
 import shlex
@@ -13,11 +13,9 @@ from typer.testing import CliRunner
 from .conftest import Deploy
 from .samples import gpu_node
 from .store import GATEWAYS, NODES, RUNTIMES, Store, specs
-from .test_rented_guide import guide, pieces
+from .test_rented_guide import ROOT, pieces
 
-MOVE = "from-vllm-or-kubeai"
-CONTAINER, KUBEAI_MODEL, MOVED = pieces(MOVE)
-THINKING, SPEECH = pieces("recipes")
+CONTAINER, KUBEAI_MODEL, MOVED = pieces("from-vllm-or-kubeai")
 
 
 @pytest.fixture(autouse=True)
@@ -25,8 +23,12 @@ def four_gpus(api: Store) -> None:
     api.collections[NODES] = [gpu_node(count=4)]
 
 
+def text(page: str) -> str:
+    return (ROOT / f"docs/{page}.md").read_text(encoding="utf-8")
+
+
 def deploy_arguments(page: str, beginning: str) -> list[str]:
-    (line,) = re.findall(rf"^(?:\$ )?noctaya deploy ({beginning}.*)", guide(page), re.MULTILINE)
+    (line,) = re.findall(rf"^(?:\$ )?noctaya deploy ({beginning}.*)", text(page), re.MULTILINE)
     return shlex.split(line)
 
 
@@ -37,28 +39,44 @@ def engine_flags(api: Store) -> dict[str, str]:
 
 
 def test_one_model_gets_four_gpus(api: Store, deploy: Deploy) -> None:
-    uri, *options = deploy_arguments("recipes", "hf://")
+    uri, *options = deploy_arguments("reference/accelerators", "hf://")
     assert deploy(*options, uri=uri).exit_code == 0
     assert specs(api)["qwen3-32b"]["resources"]["accelerators"] == 4
     assert engine_flags(api)["--tensor-parallel-size"] == "4"
 
 
 def test_a_team_gets_isolated_engines_at_its_own_url(apply: Deploy) -> None:
-    _, *options = deploy_arguments("recipes", "~/")
+    _, *options = deploy_arguments("operate/platform", "~/")
     planned = {each["kind"]: each for each in yaml.safe_load_all(apply(MOVED, *options, "--dry-run").stdout)}
     assert planned["LLMService"]["spec"]["endpoint"]["isolateEngine"]
-    assert "http://{name}.{namespace}.svc/v1".format(**planned["LLMGateway"]["metadata"]) in guide("recipes")
+    url = "http://{name}.{namespace}.svc/v1".format(**planned["LLMGateway"]["metadata"])
+    assert url in text("operate/platform")
 
 
-def test_thinking_on_and_off_takes_one_engine(api: Store, apply: Deploy) -> None:
-    apply(THINKING, "--no-wait")
-    (spec,) = specs(api).values()
-    assert spec["variants"] == [{"name": "chat-fast", "defaults": {"think": False}}]
+def test_one_model_gets_another_image_and_its_neighbour_does_not(api: Store, deploy: Deploy) -> None:
+    deploy("--name", "chat")
+    deploy("--name", "other")
+    uri, *options = deploy_arguments("guides/updates", "hf://.* --image ")
+    assert deploy(*options, uri=uri).exit_code == 0
+    runtimes = api.collections[RUNTIMES]
+    images = {each["metadata"]["name"]: each["spec"]["container"]["image"] for each in runtimes}
+    updated = [name for name, spec in specs(api).items() if images[spec["runtime"]["name"]] == options[-1]]
+    assert updated == ["chat"]
+
+
+def test_a_files_model_stays_on_a_runtime_that_was_copied_by_hand(api: Store, apply: Deploy) -> None:
+    apply(MOVED)
+    (runtime,) = api.collections[RUNTIMES]
+    api.collections[RUNTIMES].append(runtime | {"metadata": {"name": "newer"}})
+    specs(api)["qwen3-8b"]["runtime"]["name"] = "newer"
+    apply(MOVED)
+    assert specs(api)["qwen3-8b"]["runtime"]["name"] == "newer"
 
 
 def test_the_speech_server_is_valid(tmp_path: Path) -> None:
     file = tmp_path / "models.yaml"
-    file.write_text(SPEECH)
+    (speech,) = re.findall(r"```yaml\n(models:\n  speech:[^`]+)", text("reference/models-file"))
+    file.write_text(speech)
     (tmp_path / "whisper-server").touch(mode=0o755)
     environment = {"HOME": str(tmp_path), "PATH": str(tmp_path)}
     result = CliRunner().invoke(app, ["validate", str(file)], env=environment)
@@ -67,11 +85,11 @@ def test_the_speech_server_is_valid(tmp_path: Path) -> None:
 
 
 def test_a_bucket_of_google_gets_its_endpoint_and_key(deploy: Deploy) -> None:
-    uri, *options = deploy_arguments("recipes", "s3://")
+    uri, *options = deploy_arguments("reference/weights", "s3://")
     *_, service = yaml.safe_load_all(deploy(*options, "--dry-run", uri=uri).stdout)
     source = service["spec"]["model"]["source"]
     assert source["endpoint"] == "https://storage.googleapis.com"
-    assert f"create secret generic {source['secretRef']['name']} " in guide("recipes")
+    assert f"create secret generic {source['secretRef']['name']} " in text("reference/weights")
 
 
 def test_a_moved_model_keeps_its_image_weights_flags_and_name(api: Store, apply: Deploy) -> None:
@@ -82,7 +100,7 @@ def test_a_moved_model_keeps_its_image_weights_flags_and_name(api: Store, apply:
     served_name = flags.pop("--served-model-name")
     assert dict(each.split("=") for each in kubeai_model["args"]) == flags
 
-    _, *options = deploy_arguments(MOVE, "~/")
+    _, *options = deploy_arguments("guides/from-vllm-or-kubeai", "~/")
     assert "created LLMService qwen3-8b" in apply(MOVED, *options).output
     assert api.collections[RUNTIMES][0]["spec"]["container"]["image"] == container["image"]
     assert specs(api)["qwen3-8b"]["model"]["source"]["uri"] == kubeai_model["url"] == f"hf://{repository}"
