@@ -10,7 +10,8 @@ ready.
 A drained address is never picked (rule G13). It may have been stopped by the time the drain ends, so it is
 `unconfirmed` from then until its next probe.
 
-A replica of an unproven revision is ready, and still closed to clients (rule G24).
+A replica of an unproven revision is ready, and still closed to clients (rule G24). So is one that has
+stopped answering (rule G22).
 
 A user of an address calls `opened` when it starts and `closed` when it ends, also after the address
 left.
@@ -19,14 +20,15 @@ left.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Hashable, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from noctaya_gateway.backends.chunk_forms import ChunkForm
-from noctaya_gateway.backends.streaks import ErrorStreak, Streaks
+from noctaya_api.gateway_services import FailingReplica
 
-_NOT_IMPLEMENTED: Final = 501
+from noctaya_gateway.backends.chunk_forms import ChunkForm
+from noctaya_gateway.backends.suspicions import Suspicions, is_error
+
 _UNAVAILABLE: Final = 503
 
 
@@ -103,7 +105,12 @@ class Balancer:
         """The addresses that may be picked."""
         self.trusted: tuple[Address, ...] = ()
         """Those of them to which no connect has failed since their last probe."""
-        self.streaks = Streaks[Address]()
+        self.suspicions: Suspicions[Address] = Suspicions()
+        self.streaks = self.suspicions.streaks
+        self.on_suspicion: Callable[[], None] = lambda: None
+        """It is called when clients' requests have raised a suspicion."""
+        self.answered_target = b""
+        """The target of the last request that the model has answered, which shows its task."""
         self.all_drained = False
         """True while a drain leaves no replica."""
         self.withheld = False
@@ -255,6 +262,7 @@ class Balancer:
                 self._busy_seconds += self._clock() - entry.busy_since
                 if not entry.listed:
                     del self._entries[address]
+                    self._forget_evidence(address)
 
     def report_unreachable(self, address: Address) -> None:
         """The data path could not connect to `address`: it is probed at once, and avoided until that
@@ -279,17 +287,32 @@ class Balancer:
         self.mark(address, ready=False)
         self.doubt()
 
-    def note_status(self, address: Address, status: int) -> None:
-        """Extend or end the streak of a replica that has answered a request for its model with `status`."""
+    def note_status(self, address: Address, status: int, client: Hashable = None) -> None:
+        """Note that a request for the model has failed with `status`, if that is a server error."""
         is_full = status == _UNAVAILABLE and self.in_flight(address) > 1
-        if status < 300:
-            self.streaks.end(address)
-        elif status >= 500 and status != _NOT_IMPLEMENTED and not is_full and self.is_ready(address):
-            self.streaks.note_error(address, status, self._clock())
+        if is_error(status) and not is_full and self.is_ready(address):
+            self.suspicions.note_error(address, status, self._clock(), client)
+            if self.suspicions.cases:
+                self.on_suspicion()
 
-    def recent_streaks(self) -> dict[Address, ErrorStreak]:
-        """Return the streaks whose last error still says something about the replica."""
-        return self.streaks.recent(self._clock())
+    def note_wait(self, address: Address, sent_at: float) -> None:
+        """Note that a request for the model was given up while it waited for output."""
+        if self.is_ready(address):
+            self.suspicions.note_wait(address, sent_at, self._clock())
+            if self.suspicions.cases:
+                self.on_suspicion()
+
+    def note_output(self, address: Address, client: Hashable) -> None:
+        """Note that a client has got tokens or a whole answer of the model."""
+        self.suspicions.note_output(address, self._clock(), client)
+
+    def note_background(self, address: Address) -> None:
+        """Note that a replica has accepted work which it does without a connection."""
+        self.suspicions.note_background(address, self._clock())
+
+    def failing(self) -> tuple[FailingReplica, ...]:
+        """List the replicas whose server errors nothing has excused."""
+        return self.suspicions.failing(self._clock())
 
     def doubt(self) -> None:
         """A ready address failed a probe. That makes nothing cold, but the addresses may have changed."""
@@ -361,7 +384,7 @@ class Balancer:
         entry.ready = ready
         if not ready:
             entry.chunk_form = ChunkForm()
-            self.streaks.end(address)
+            self._forget_evidence(address)
         entry.suspect = entry.unconfirmed = False
         self._rebuild()
         if came_back:
@@ -383,12 +406,16 @@ class Balancer:
 
     def _forget(self, address: Address) -> None:
         entry = self._entries[address]
-        self.streaks.end(address)
+        self._forget_evidence(address)
         if entry.in_flight:
             # Its requests still end here; the count must not be given to a newcomer at the same address.
             entry.listed = entry.ready = entry.suspect = entry.unconfirmed = False
         else:
             del self._entries[address]
+
+    def _forget_evidence(self, address: Address) -> None:
+        self.suspicions.forget(address)
+        self.answered_target = b""  # the next replica may have another model
 
     def _rebuild(self) -> None:
         entries = self._entries.values()

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from noctaya_service.process.logs import about
 
 from noctaya_gateway.errors import BackendStalled, GatewayError
+from noctaya_gateway.exchange.evidence import note_progress
 from noctaya_gateway.services.counts import NO_SILENCE, Silence
 
 if TYPE_CHECKING:
@@ -147,9 +148,6 @@ class _Replica:
                 request.silent = 0
                 continue
             progressed = request.has_progressed()
-            if progressed and answer.tail and answer.outcome() < 300:
-                # A stream that goes on is a success, however long ago it began.
-                self.service.balancer.streaks.end(self.address)
             if self.service.remote is not None:  # a provider has many engines, and no common order
                 moved = False
             request.slow = request.slow + 1 if request.waits_for_client else 0
@@ -158,6 +156,8 @@ class _Replica:
             moved |= progressed or request.slow > 0
             request.silent = 0 if moved else request.silent + 1
         if heard:
+            running = (exchange.transaction.work for exchange in self.requests)
+            note_progress(self.service.balancer, self.address, running)
             self.silent = 0
         elif self.silent is not None:
             self.silent += 1

@@ -16,6 +16,7 @@ from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.client.wire import chunk, render_request_head
 from noctaya_gateway.errors import BackendUnavailable, GatewayError, InputTooLong, UseHttp
 from noctaya_gateway.exchange.dialler import Dialler
+from noctaya_gateway.exchange.evidence import note_end, note_given_up
 from noctaya_gateway.exchange.own_answers import stand_in
 from noctaya_gateway.exchange.priority import with_priority
 from noctaya_gateway.exchange.tokens.asked_stream import AskedStream
@@ -53,8 +54,7 @@ if TYPE_CHECKING:
 _NO_SUCH_SOCKET = frozenset((400, 403, 404, 405, 501))
 """Statuses with which engines refuse a WebSocket on a path that has none."""
 
-_LINES_OF_AN_ERROR = 6
-"""A stream without a token has at most three events of two lines: a role, an error and its end."""
+_DONE: Final = b"data: [DONE]\n\n"
 _STOPPING_STATUS: Final = 500
 _STOPPING_LENGTHS: Final = frozenset(b"%d" % length for length in range(1, 257))
 _STOPPING_MESSAGE: Final = "cannot schedule new futures after shutdown"
@@ -194,6 +194,7 @@ class Upstream:
         if (work := transaction.work) is not None:
             service.room.begin(work, address, transaction.body.parts)
             self._starting = work
+            work.last_piece = b""
         self._address = transaction.address = address
         transaction.attempts += 1
         service.balancer.opened(address)
@@ -321,7 +322,7 @@ class Upstream:
         if transaction.asked is not None and status < 300 and transaction.can_return and not self._withheld:
             self._withheld = WithheldHead(status, reason, headers, filtered, FirstContent(headers))
             return
-        if status >= 500 or service.balancer.streaks.open:
+        if status >= 500:
             self._note(status)
         if status in INVALID and self._send_without_foreign_parts():
             return
@@ -356,7 +357,7 @@ class Upstream:
 
     def _note(self, status: int) -> None:
         if self._transaction.work is not None and self._address is not None:
-            self._service.balancer.note_status(self._address, status)
+            self._service.balancer.note_status(self._address, status, self._transaction.work.client_id)
 
     def _send_without_foreign_parts(self) -> bool:
         """Send a refused request again if its history has parts that only a provider reads; True if so."""
@@ -390,6 +391,8 @@ class Upstream:
 
     def upstream_data(self, data: bytes) -> None:
         """Body bytes."""
+        if (work := self._transaction.work) is not None and data != _DONE:
+            work.last_piece = data
         if self._withheld is not None:
             if isinstance(self._withheld, WithheldResponse):
                 self._withheld.body.extend(data)
@@ -473,19 +476,9 @@ class Upstream:
         elif not (by_closing and answer.status == 101 and self._ended_by_turn()):
             if self._reader is not None:
                 self._take_usage(self._reader, ended=True)
-            if (on_answer := self._service.balancer.on_answer) is not None and self._has_answered:
-                assert self._address is not None
-                on_answer(self._address)
+            if self._address is not None and answer.outcome() < 300:
+                note_end(self._service.balancer, self._address, self._transaction, self._lines)
             self._owner.finish(trailers)
-
-    @property
-    def _has_answered(self) -> bool:
-        """Whether the model has given the response that has ended. A dying engine may end its stream well."""
-        work = self._transaction.work
-        usage = self._transaction.usage
-        if work is None or not work.is_answered or self._address is None:
-            return False
-        return usage not in (None, NO_USAGE) or not 0 < self._lines <= _LINES_OF_AN_ERROR
 
     def _send_rest(self, reader: UsageReader) -> None:
         if rest := reader.rest():
@@ -578,6 +571,7 @@ class Upstream:
                 usage, transaction, sample=self._sample, lines=self._lines, tunnelled=self._tunnelled
             )
         if self.connection is not None:
+            note_given_up(self._service.balancer, self.connection.address, transaction)
             self.connection.close()
         if self._visit is not None:
             self._visit.end(transaction.usage, transaction.prompt_seconds)

@@ -1,4 +1,4 @@
-"""Finds the first real content in a fallback's answer. Pure.
+"""Finds the first real content in a fallback's answer, and tells content from errors in any stream. Pure.
 
 Providers send status 200 before their model has the request. Comments, blank lines, events that only open the
 answer, or an error may follow. None of these binds the request to the fallback.
@@ -7,6 +7,9 @@ answer, or an error may follow. None of these binds the request to the fallback.
 from __future__ import annotations
 
 import json
+import re
+from contextlib import suppress
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Final
 
 from noctaya_gateway.errors import BackendUnavailable
@@ -24,6 +27,8 @@ _OPENING_TYPES: Final = (".created", ".queued", ".in_progress", ".added", "_star
 """Endings of the types of the events without content, in the Responses API and the Messages API."""
 _BUSY_ERRORS: Final = {"rate_limit_error": 429, "rate_limit_exceeded": 429, "overloaded_error": 529}
 """The statuses that Anthropic's and OpenAI's errors within a stream stand for."""
+_ERROR: Final = re.compile(rb'"error"(?!: ?null)')
+_NO_DATA: Final = (b":", b"event:", b"id:", b"retry:")
 
 
 class FirstContent:
@@ -71,7 +76,34 @@ class FirstContent:
         return line[5:].strip() if line.startswith(b"data:") else bytearray()
 
 
-def _is_content(payload: bytearray) -> bool:
+def has_content(piece: bytes) -> bool:
+    """Tell whether some bytes of an answer have content, and no error after it."""
+    try:
+        return any(map(_is_content, reversed(_payloads(piece))))
+    except BackendUnavailable:
+        return False
+
+
+def error_status(piece: bytes) -> int:
+    """Return the status that an error in some bytes of a stream stands for; 0 if they have no error."""
+    if not _ERROR.search(piece):
+        return 0
+    for payload in filter(_ERROR.search, _payloads(piece)):
+        with suppress(ValueError, RecursionError):
+            message = json.loads(payload)
+            if isinstance(message, dict) and (error := _error_in(message)):
+                is_refusal = isinstance(error, dict) and error.get("type") == "invalid_request_error"
+                usual = HTTPStatus.BAD_REQUEST if is_refusal else HTTPStatus.INTERNAL_SERVER_ERROR
+                return _stated_status(error) or usual
+    return 0
+
+
+def _payloads(piece: bytes) -> list[bytes]:
+    lines = (line for line in piece.splitlines() if not line.startswith(_NO_DATA))
+    return [line.removeprefix(b"data:").strip() for line in lines]
+
+
+def _is_content(payload: bytes | bytearray) -> bool:
     """Tell whether an event's data or a whole document has content. Raises if it is an error."""
     if not payload or payload == b"[DONE]":
         return False
@@ -81,13 +113,18 @@ def _is_content(payload: bytearray) -> bool:
         return True  # it is for the client to judge a form that is unknown here
     if not isinstance(message, dict):
         return True
-    choices = _objects(message.get("choices"))
-    for part in (message, *choices, *_objects([message.get("response")])):
-        if part.get("error") or "error" in (part.get("type"), part.get("object"), part.get("finish_reason")):
-            raise _failure(part.get("error") or part)
+    if error := _error_in(message):
+        raise _failure(error)
     if "choices" in message:
-        return any(map(_has_output, choices))
+        return any(map(_has_output, _objects(message["choices"])))
     return not str(message.get("type")).endswith(_OPENING_TYPES)
+
+
+def _error_in(message: dict[str, Any]) -> object:
+    for part in (message, *_objects(message.get("choices")), *_objects([message.get("response")])):
+        if part.get("error") or "error" in (part.get("type"), part.get("object"), part.get("finish_reason")):
+            return part.get("error") or part
+    return None
 
 
 def _objects(value: object) -> list[dict[str, Any]]:
@@ -104,8 +141,14 @@ def _has_output(choice: dict[str, Any]) -> bool:
 
 def _failure(error: object) -> BackendUnavailable:
     """Return the failure that an error within an answer stands for, without the error's text."""
+    if status := _stated_status(error):
+        return refusal_of(status)
+    return BackendUnavailable("The model server answered with an error.")
+
+
+def _stated_status(error: object) -> int:
     details = error if isinstance(error, dict) else {}
     for code in (str(details.get("code")), str(details.get("type"))):
         if status := _BUSY_ERRORS.get(code) or (int(code) if code.isdecimal() and len(code) == 3 else 0):
-            return refusal_of(status)
-    return BackendUnavailable("The model server answered with an error.")
+            return status
+    return 0

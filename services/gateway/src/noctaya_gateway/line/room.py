@@ -143,7 +143,9 @@ class Room:
             ):
                 return address
         self._end_overdue_prompts(now)
-        usable, resting = self._balancer.streaks.divide(addresses, self._balancer.trusted, now)
+        usable, resting = self._balancer.streaks.divide(
+            addresses, self._balancer.trusted, now, work.client_id
+        )
         preference = work.preference or _NO_PREFERENCE
         if (holder := preference.holder) and holder in addresses and holder not in (*usable, *resting):
             resting = (*resting, holder)  # it is avoided, but no other replica has the stored response

@@ -1,4 +1,4 @@
-"""Carries out the rules of the probe for one service. Without a notice it has neither task nor timer."""
+"""Carries out the rules of the probe for one service. It has a timer only for a notice or a suspicion."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,7 @@ from noctaya_service.process.supervisor import Supervisor
 from pydantic import ValidationError
 
 from noctaya_gateway.backends.balancer import Access, Address, Balancer
+from noctaya_gateway.proof.examiner import Examiner
 from noctaya_gateway.proof.forms import Form
 from noctaya_gateway.proof.rules import Condition, Probe, ProofRules
 from noctaya_gateway.timers import Timer, Timers
@@ -47,6 +49,7 @@ class Prover:
 
     Args:
         balancer: knows the replicas.
+        examiner: probes the replicas that clients have made suspect.
         timers: the event loop, or a clock for tests.
         read: returns the notice, as `read_notice` does.
         send: sends a test request.
@@ -60,6 +63,7 @@ class Prover:
         self,
         balancer: Balancer,
         *,
+        examiner: Examiner,
         timers: Timers,
         read: Callable[[], bytes | None],
         send: Send,
@@ -69,6 +73,7 @@ class Prover:
         service: str = "",
     ) -> None:
         self._balancer = balancer
+        self._examiner = examiner
         self._timers = timers
         self._read = read
         self._send = send
@@ -86,12 +91,17 @@ class Prover:
     def look(self) -> None:
         """Act on the notice as it is now. One that can't be read changes nothing."""
         text = self._read()
-        if self._closed or not (text or self._text):
+        if self._closed or not (text or self._text or self._timer):
             return
         with about(self._service):
             if text is not None and text != self._text:
                 self._follow(text)
             self._review()
+
+    def look_soon(self) -> None:
+        """Take up a suspicion, once the request that has raised it has left its replica."""
+        if self._timer is None and not self._closed:
+            self._look_after(0)
 
     def report(self) -> ProbeReport | None:
         """Report what the probes have found."""
@@ -104,6 +114,7 @@ class Prover:
         for task in self._tasks.values():
             task.cancel()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await self._examiner.close()
 
     def _follow(self, text: bytes) -> None:
         self._text = text
@@ -113,6 +124,7 @@ class Prover:
             log.warning("a malformed probe notice is ignored", extra={"error": error.errors()[0]["msg"]})
             notice = _NO_NOTICE
         self._rules.follow(notice, self._timers.time())
+        self._examiner.follow(notice.closed)
 
     def _review(self) -> None:
         rules = self._rules
@@ -121,7 +133,9 @@ class Prover:
             self._tasks[probe] = self._supervisor.start("proof", partial(self._run, probe))
         for probe in self._tasks.keys() - rules.probes.values():
             self._tasks.pop(probe).cancel()
-        self._look_after(INTERVAL if rules.probes or rules.notice.barred else None)
+        self._examiner.review(self.look)
+        is_in_question = rules.probes or rules.notice.barred or balancer.suspicions.cases
+        self._look_after(INTERVAL if is_in_question else None)
         balancer.on_answer = self._note_answer if rules.probes else None
         balancer.restrict(self._access if self._text else None)
 
@@ -131,6 +145,8 @@ class Prover:
         now = self._timers.time()
         probe.observe(self._condition_of(probe.address), now)
         probe.record(status, now)
+        if status == HTTPStatus.OK:
+            self._balancer.suspicions.note_answered_probe(probe.address, now)
         level = logging.DEBUG if probe.retry_at > now else logging.INFO
         details = {"address": str(probe.address), "path": form.path, "status": status}
         log.log(level, "a test request has ended", extra={**details, "outcome": probe.outcome.value})
@@ -144,6 +160,9 @@ class Prover:
         )
 
     def _access(self, address: Address, is_backup: bool) -> Access:
+        closed = self._balancer.suspicions.closed
+        if address in closed or (is_backup and closed):
+            return Access.CLOSED
         if is_backup:
             return Access.CLOSED if self._rules.is_selective else Access.OPEN
         return self._rules.access(address, self._timers.time(), served=self._served())

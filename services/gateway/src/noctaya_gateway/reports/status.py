@@ -15,7 +15,6 @@ from typing import Final
 
 from noctaya_api.gateway_activations import LISTED, ActivationList, ListedActivation, ListedSwap
 from noctaya_api.gateway_services import (
-    FailingReplica,
     ListedClient,
     ListedRemote,
     ListedReplica,
@@ -157,7 +156,10 @@ def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedSer
         remote=_listed_remote(service),
         replicas=tuple(_replicas(service)) if service.remote is None else (),
         unresponsive=tuple(_unresponsive(service)),
-        failing=tuple(_failing(service)),
+        failing=service.balancer.failing(),
+        suspects=service.balancer.suspicions.suspects(),
+        can_examine=service.remote is None,
+        answered_probe=service.balancer.suspicions.answered_probe(),
         progress_seconds=min(service.silence.replicas.values(), default=None),
         silent_seconds=service.silence.stream,
         unanswered_seconds=service.silence.first_output,
@@ -206,12 +208,6 @@ def _unresponsive(service: Service) -> Iterator[UnresponsiveReplica]:
         if silent >= BUSY_SECONDS:
             reason = REASONS[outcome]
             yield UnresponsiveReplica(address=str(address), seconds=int(min(seconds, silent)), reason=reason)
-
-
-def _failing(service: Service) -> Iterator[FailingReplica]:
-    for address, streak in service.balancer.recent_streaks().items():
-        seconds = int(streak.last - streak.first)
-        yield FailingReplica(address=str(address), errors=streak.count, seconds=seconds, status=streak.status)
 
 
 def _listed_remote(service: Service) -> ListedRemote | None:

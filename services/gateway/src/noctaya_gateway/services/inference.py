@@ -107,6 +107,14 @@ def runs_model(target: bytes, upgrade: bytes) -> bool:
     return target in _MAIN_MODEL_PATHS or not target.partition(b"?")[0].endswith(_HELPER_PATHS)
 
 
+def task_of_path(target: bytes) -> Task | None:
+    """Return the task that a request's target needs; None if several kinds of model answer it."""
+    path = target.partition(b"?")[0].decode("latin-1")
+    return next(
+        (task for task, paths in _TASK_PATHS.items() if path in paths or VERSION + path in paths), None
+    )
+
+
 def is_responses_socket(target: bytes, upgrade: bytes) -> bool:
     """Whether a request asks for the Responses API over a WebSocket, which clients can do without."""
     return bool(upgrade) and target.partition(b"?")[0].endswith(b"/responses")

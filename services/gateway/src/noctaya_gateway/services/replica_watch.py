@@ -25,6 +25,7 @@ from noctaya_gateway.engines.catalogue_reader import CatalogueReader
 from noctaya_gateway.engines.room_reader import RoomReader, source_of
 from noctaya_gateway.errors import AuthenticationUnavailable
 from noctaya_gateway.line.room import Room
+from noctaya_gateway.proof.examiner import Examiner
 from noctaya_gateway.proof.forms import Form
 from noctaya_gateway.proof.prover import Prover, read_notice
 from noctaya_gateway.proof.rules import Condition
@@ -48,6 +49,7 @@ class ReplicaWatch:
         tls: for an https backend.
         files: looks at the endpoints files of several services; None for one alone.
         standby: takes the place of the probes; None for a service without standby.
+        is_saving: whether a replica saves or restores a conversation.
         log_name: `namespace/name`; empty where there is one service.
     """
 
@@ -65,11 +67,13 @@ class ReplicaWatch:
         tls: ssl.SSLContext | None,
         files: EndpointFiles | None = None,
         standby: Standby | None = None,
+        is_saving: Callable[[Address], bool] = lambda address: False,
         log_name: str = "",
     ) -> None:
         self._log_name = log_name
         self._prover: Prover | None = None
-        """It is made for the first notice of a probe."""
+        """It is made for the first notice of a probe, or the first suspicion."""
+        self._is_saving = is_saving
         self._standby = standby
         self._settings = settings
         self._balancer = balancer
@@ -90,6 +94,7 @@ class ReplicaWatch:
 
     def start(self) -> None:
         """Begin, with the first addresses at once."""
+        self._balancer.on_suspicion = self._take_up_suspicion
         self._discovery.start()
 
     def change(
@@ -155,6 +160,8 @@ class ReplicaWatch:
     @property
     def trouble(self) -> str:
         """What is wrong with a replica that should be ready, for an error; empty if nothing is known."""
+        if self._balancer.suspicions.closed:
+            return "its model server has stopped answering"
         outcomes = {failing.outcome for failing in self._failing()} - {Outcome.NOT_READY}
         if outcomes == {Outcome.REFUSED}:
             return "its model server can't be reached"
@@ -186,6 +193,7 @@ class ReplicaWatch:
 
     async def close(self) -> None:
         """Stop every task."""
+        self._balancer.on_suspicion = lambda: None
         await asyncio.gather(self._discovery.close(), self._prober.close(), *self._closing)
         if self._prover is not None:
             await self._prover.close()
@@ -224,18 +232,38 @@ class ReplicaWatch:
 
     def _look_at_notice(self) -> None:
         if self._prover is None and self._read_notice():
-            self._prover = Prover(
-                self._balancer,
-                timers=asyncio.get_running_loop(),
-                read=self._read_notice,
-                send=self._send_form,
-                condition=self._condition,
-                served=lambda: self._models.names.served,
-                supervisor=self._supervisor,
-                service=self._log_name,
-            )
+            self._prover = self._new_prover()
         if self._prover is not None:
             self._prover.look()
+
+    def _take_up_suspicion(self) -> None:
+        self._prover = self._prover or self._new_prover()
+        self._prover.look_soon()
+
+    def _new_prover(self) -> Prover:
+        loop = asyncio.get_running_loop()
+        examiner = Examiner(
+            balancer=self._balancer,
+            models=self._models,
+            settings=lambda: self._settings,
+            is_busy=self._room.is_busy,
+            is_saving=self._is_saving,
+            send=self._send_form,
+            read=self._read_body,
+            clock=loop.time,
+            supervisor=self._supervisor,
+        )
+        return Prover(
+            self._balancer,
+            examiner=examiner,
+            timers=loop,
+            read=self._read_notice,
+            send=self._send_form,
+            condition=self._condition,
+            served=lambda: self._models.names.served,
+            supervisor=self._supervisor,
+            service=self._log_name,
+        )
 
     def _read_notice(self) -> bytes | None:
         return read_notice(self._settings.running_replicas_file)

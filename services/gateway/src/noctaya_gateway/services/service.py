@@ -136,7 +136,7 @@ class Service:
             timeout=settings.activation_timeout,
             grace=settings.ready_grace,
             is_ready=lambda: balancer.ready,
-            excused=lambda: self.prewarming.notice() is not None,
+            excused=lambda: self.prewarming.notice() is not None or bool(balancer.suspicions.closed),
             called_off=lambda: self.prewarming.sleeps,
             jitter=jitter,
             inherited=0.0 if aggregated else settings.predecessor_drain,
@@ -445,6 +445,7 @@ class Service:
             tls=tls,
             files=files,
             standby=self.standby,
+            is_saving=lambda address: self.prompt_cache is not None and self.prompt_cache.is_saving(address),
             log_name=self.log_name,
         )
         with about(self.log_name):

@@ -51,6 +51,8 @@ def why_unable(service: Service) -> FallbackReason:
         return FallbackReason.FAILING
     if service.ready:  # it has no room, or no connection comes about
         return FallbackReason.FULL if service.balancer.trusted else FallbackReason.FAILING
+    if service.balancer.suspicions.closed:
+        return FallbackReason.FAILING
     # A wake stops the queue's clock too, although the model has its device.
     is_waking = service.standby is not None and service.standby.is_waking
     return FallbackReason.QUEUED if service.turn.queued and not is_waking else FallbackReason.STARTING
@@ -66,7 +68,7 @@ def _availability(service: Service) -> _Availability:
         return _Availability.UNAVAILABLE
     if service.can_wake:
         return _Availability.WAKING if service.activation.pending else _Availability.STANDBY
-    if service.failures.awaits_restart():
+    if service.failures.awaits_restart() or balancer.suspicions.closed:
         return _Availability.UNAVAILABLE
     if service.activation.pending:
         return _Availability.STARTING

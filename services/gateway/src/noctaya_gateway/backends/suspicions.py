@@ -1,0 +1,364 @@
+"""Decides when a running replica gets a probe, and what the gateway reports about it (rule G22).
+
+Nothing here reads a clock or a socket. Clients only raise a suspicion, and only a notice closes a replica.
+The caller notes how requests end. While there are `cases`, it sends the probes that are `due`, and records
+their results.
+"""
+
+from __future__ import annotations
+
+import math
+import secrets
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
+from http import HTTPStatus
+from typing import Final, Generic
+
+from noctaya_api.gateway_services import FailingReplica
+from noctaya_api.messages.probe import BROKEN
+from noctaya_api.messages.suspects import Stage, SuspectReplica, Symptom
+
+from noctaya_gateway.backends.streaks import AVOIDED_AFTER, STALE_AFTER, Replica, Streaks
+
+SILENT_SECONDS: Final = 60.0
+"""Clients' waits raise a suspicion at this sum, and a probe beside them may be silent for as long."""
+PAUSE_SECONDS: Final = 10.0
+"""The least time from a probe to that of the next suspicion, and the longest pause between two tries."""
+RECENT_SECONDS: Final = 5.0
+"""Output that is no older than this refutes another gateway's suspicion."""
+TRIES_BESIDE: Final = 3
+"""How often a probe must fail beside running requests, since one of them may have filled a shared context."""
+FULL_SECONDS: Final = 300.0
+"""Without `stallTimeout`, how long a closed replica without requests may say that it is full."""
+UNSEEN_SECONDS: Final = 900.0
+"""How long a verdict waits for work whose end the gateway can't see: a WebSocket or a background response."""
+
+NOT_YET: Final = frozenset((408, 429, 503, 504))
+"""The statuses of an engine that still loads or is full, and of a proxy that has given up waiting for it."""
+
+
+def is_error(status: int | None) -> bool:
+    """Tell whether a status blames the engine, and not the request."""
+    if status is None or status == HTTPStatus.NOT_IMPLEMENTED:
+        return False
+    return status == BROKEN or status >= HTTPStatus.INTERNAL_SERVER_ERROR
+
+
+class Activity(Enum):
+    """What a suspected replica is doing."""
+
+    AWAY = auto()
+    """It is not ready, is on standby, or drains for a turn."""
+    SAVING = auto()
+    """It saves or restores a conversation, and answers nobody meanwhile."""
+    BUSY = auto()
+    """It runs a client's request."""
+    CONNECTED = auto()
+    """It has only requests that may be idle, such as WebSockets."""
+    IDLE = auto()
+
+
+@dataclass(eq=False)
+class Attempt(Generic[Replica]):
+    """One probe on its way."""
+
+    replica: Replica
+    is_disturbed: bool
+    """Whether a client's request has run beside it."""
+
+
+@dataclass
+class _Case(Generic[Replica]):
+    """A replica that is suspected or closed."""
+
+    id: str
+    raised_at: float
+    """When clients last gave a cause, or when the notice closed the replica."""
+    due_at: float
+    looked_at: float
+    stage: Stage | None = None
+    """None until a probe has failed or a notice has come."""
+    symptom: Symptom | None = None
+    status: int | None = None
+    attempt: Attempt[Replica] | None = None
+    earlier: Attempt[Replica] | None = None
+    """A silent probe that keeps its place in the engine's queue. Only its answer counts."""
+    tries: int = 0
+    unanswered_since: float = math.inf
+    full_status: int | None = None
+    """With which the engine has put off the last probe."""
+    is_alone: bool = False
+
+    @property
+    def is_closed(self) -> bool:
+        return self.stage in (Stage.CLOSED, Stage.FAILED_ALONE)
+
+    def start_over(self, now: float) -> None:
+        """Make a new probe due, whose silence counts from zero."""
+        self.earlier = self.earlier or self.attempt
+        self.attempt = None
+        self.due_at = now
+        self.unanswered_since = math.inf
+        self.full_status = None
+
+    def fail(self, symptom: Symptom, status: int | None) -> None:
+        self.symptom = symptom
+        self.status = status
+        if self.is_alone:
+            self.stage = Stage.FAILED_ALONE
+        elif not self.is_closed:
+            self.stage = Stage.FAILED_BESIDE
+            self.due_at = math.inf
+
+
+@dataclass(slots=True)
+class _History:
+    """What is known of a replica since it became ready."""
+
+    output_at: float = -math.inf
+    waited: float = 0.0
+    """The seconds for which requests have waited in vain since then."""
+    probed_at: float = -math.inf
+    background_at: float = -math.inf
+    has_answered_probe: bool = False
+    cleared_id: str = ""
+    """Its last suspicion, whose notice may still be on the way."""
+
+
+class Suspicions(Generic[Replica]):
+    """One gateway's evidence on the replicas of a service. `str` of a replica gives its host and port."""
+
+    __slots__ = ("_histories", "_new_id", "_noticed", "cases", "streaks")
+
+    def __init__(self, new_id: Callable[[], str] = lambda: secrets.token_hex(8)) -> None:
+        self.streaks: Streaks[Replica] = Streaks()
+        self.cases: dict[Replica, _Case[Replica]] = {}
+        self._histories: defaultdict[Replica, _History] = defaultdict(_History)
+        self._noticed: Mapping[Replica, str] = {}
+        self._new_id = new_id
+
+    # What clients see
+
+    def note_output(self, replica: Replica, now: float, client: Hashable = None) -> None:
+        """Note tokens or a whole answer of the model."""
+        history = self._histories[replica]
+        history.output_at = now
+        history.waited = 0.0
+        if self.streaks.open:
+            self.streaks.note_output(replica, client)
+        if self.cases and replica in self.cases:
+            self.streaks.excused.add(replica)
+            self._clear(replica)
+
+    def note_error(self, replica: Replica, status: int, now: float, client: Hashable = None) -> None:
+        """Note a server error, also one inside a stream."""
+        self.streaks.note_error(replica, status, now, client)
+        if self.streaks.open[replica].count % AVOIDED_AFTER == 0:
+            self._suspect(replica, now)
+
+    def note_wait(self, replica: Replica, sent_at: float, now: float) -> None:
+        """Note a request that was given up while it waited for output."""
+        history = self._histories[replica]
+        history.waited += now - max(sent_at, history.output_at)
+        if history.waited >= SILENT_SECONDS:
+            history.waited = 0.0
+            self._suspect(replica, now)
+
+    def note_background(self, replica: Replica, now: float) -> None:
+        """Note that the engine has accepted work which it does without a connection."""
+        self._histories[replica].background_at = now
+
+    def forget(self, replica: Replica) -> None:
+        """Forget a replica that has left or is not ready. A closed address stays closed until it answers."""
+        self.streaks.forget(replica)
+        self._histories.pop(replica, None)
+        self._drop_evidence(replica)
+
+    # The notice and the probes
+
+    def follow(self, closed: Mapping[Replica, str], now: float) -> None:
+        """Go on with the field `closed` of the present notice."""
+        for replica in self._noticed.keys() - closed.keys():
+            self.cases.pop(replica, None)
+        for replica, case_id in closed.items():
+            if self._noticed.get(replica) != case_id:
+                self._close(replica, case_id, now)
+        self._noticed = dict(closed)
+
+    def due(
+        self, activity: Callable[[Replica], Activity], now: float, *, stall_timeout: float
+    ) -> list[Attempt[Replica]]:
+        """Judge the silent probes, and return those to send now. `stall_timeout` is 0 if there is none."""
+        attempts = []
+        for replica, case in list(self.cases.items()):
+            doing = activity(replica)
+            is_stale = not case.is_closed and now - case.raised_at >= STALE_AFTER
+            if doing is Activity.AWAY or is_stale:
+                self._drop_evidence(replica)
+            elif doing is Activity.SAVING:
+                case.unanswered_since += now - case.looked_at
+            elif attempt := self._advance(replica, doing, now, stall_timeout):
+                attempts.append(attempt)
+            case.looked_at = now
+        return attempts
+
+    def awaits(self, attempt: Attempt[Replica]) -> bool:
+        """Tell whether the result of a probe still matters. If not, the caller hangs up."""
+        case = self.cases.get(attempt.replica)
+        return case is not None and attempt in (case.attempt, case.earlier)
+
+    def record(self, attempt: Attempt[Replica], status: int | None, now: float) -> None:
+        """Take the status of a probe's response; None if no connection could be made."""
+        if not self.awaits(attempt):
+            return
+        replica = attempt.replica
+        case = self.cases[replica]
+        if status is not None and HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
+            self.note_answered_probe(replica, now)
+            self.streaks.excused.add(replica)
+            self._clear(replica)
+            return
+        if attempt is case.earlier:
+            case.earlier = None
+            return
+
+        self.streaks.excused.discard(replica)
+        case.attempt = None
+        case.tries += 1
+        case.due_at = now + min(case.tries, PAUSE_SECONDS)
+        case.full_status = status if status in NOT_YET else None
+        if status in NOT_YET:
+            return
+        case.unanswered_since = math.inf
+        if status is None:  # the health check deals with an engine that has died
+            return
+        if not is_error(status):
+            self._clear(replica)
+        elif not attempt.is_disturbed or case.tries >= TRIES_BESIDE:
+            case.fail(Symptom.ERRORS, status)
+
+    def note_answered_probe(self, replica: Replica, now: float) -> None:
+        """Note the answer to a probe, which may also be that of an update."""
+        history = self._histories[replica]
+        history.has_answered_probe = True
+        history.output_at = now
+        history.waited = 0.0
+
+    # What follows from them
+
+    @property
+    def closed(self) -> list[Replica]:
+        """The replicas that get no new requests."""
+        return [replica for replica, case in self.cases.items() if case.is_closed]
+
+    def suspects(self) -> tuple[SuspectReplica, ...]:
+        """Return the report's field `suspects`."""
+        entries = {
+            replica: SuspectReplica(address=str(replica), id=case_id, stage=Stage.CLEARED)
+            for replica, case_id in self._noticed.items()
+        }
+        for replica, case in self.cases.items():
+            if case.stage is not None and (case.is_closed or replica not in entries):
+                entries[replica] = SuspectReplica(
+                    address=str(replica),
+                    id=case.id,
+                    stage=case.stage,
+                    symptom=case.symptom,
+                    status=case.status,
+                )
+        return tuple(entries.values())
+
+    def failing(self, now: float) -> tuple[FailingReplica, ...]:
+        """Return the report's field `failing`. It leaves out errors that a probe may be about to excuse."""
+        undecided = {
+            replica
+            for replica, case in self.cases.items()
+            if case.stage is None and not self._histories[replica].cleared_id
+        }
+        return tuple(
+            FailingReplica(
+                address=str(replica),
+                errors=streak.count,
+                seconds=int(streak.last - streak.first),
+                status=streak.status,
+                answered_elsewhere=streak.answered_elsewhere,
+            )
+            for replica, streak in self.streaks.recent(now).items()
+            if streak.answered_elsewhere or replica not in undecided
+        )
+
+    def answered_probe(self) -> tuple[str, ...]:
+        """Return the report's field `answered_probe`."""
+        return tuple(str(replica) for replica, each in self._histories.items() if each.has_answered_probe)
+
+    def _suspect(self, replica: Replica, now: float) -> None:
+        due_at = max(now, self._histories[replica].probed_at + PAUSE_SECONDS)
+        case = self.cases.get(replica)
+        if case is None:
+            self.cases[replica] = _Case(self._new_id(), raised_at=now, due_at=due_at, looked_at=now)
+        elif not case.is_closed:
+            case.raised_at = now
+            case.due_at = min(case.due_at, due_at)
+
+    def _clear(self, replica: Replica) -> None:
+        self._histories[replica].cleared_id = self.cases.pop(replica).id
+
+    def _drop_evidence(self, replica: Replica) -> None:
+        case = self.cases.pop(replica, None)
+        if case is not None and case.is_closed:
+            self.cases[replica] = _Case(case.id, case.raised_at, -math.inf, case.looked_at, Stage.CLOSED)
+
+    def _close(self, replica: Replica, case_id: str, now: float) -> None:
+        history = self._histories.get(replica, _History())
+        case = self.cases.get(replica) or _Case(case_id, raised_at=now, due_at=now, looked_at=now)
+        is_refuted = history.cleared_id == case_id or now - history.output_at <= RECENT_SECONDS
+        if case.stage is None and is_refuted:
+            return
+        case.id = case_id
+        case.stage = Stage.CLOSED
+        case.raised_at = now
+        case.due_at = now
+        case.is_alone = False
+        self.cases[replica] = case
+
+    def _advance(
+        self, replica: Replica, doing: Activity, now: float, stall_timeout: float
+    ) -> Attempt[Replica] | None:
+        """Bring a case up to date, and return its next probe if that is due."""
+        case = self.cases[replica]
+        history = self._histories[replica]
+        unseen_since = case.raised_at if doing is Activity.CONNECTED else -math.inf
+        has_work = doing is Activity.BUSY or now < max(unseen_since, history.background_at) + UNSEEN_SECONDS
+        is_alone = case.is_closed and not has_work
+        if is_alone and not case.is_alone:
+            case.start_over(now)
+        case.is_alone = is_alone
+
+        if now - case.unanswered_since >= _patience(case, stall_timeout):
+            # An engine without work is not full, whatever it says.
+            symptom = Symptom.ERRORS if is_error(case.full_status) and not has_work else Symptom.SILENCE
+            if is_alone and symptom is Symptom.SILENCE and not stall_timeout:
+                self._clear(replica)
+                return None
+            case.fail(symptom, case.full_status)
+            case.unanswered_since = math.inf
+            if is_alone:
+                case.start_over(now)
+
+        if case.attempt is not None:
+            case.attempt.is_disturbed |= has_work
+        elif now >= case.due_at:
+            case.attempt = Attempt(replica, is_disturbed=has_work)
+            case.unanswered_since = min(case.unanswered_since, now)
+            history.probed_at = now
+            return case.attempt
+        return None
+
+
+def _patience(case: _Case[Replica], stall_timeout: float) -> float:
+    """Return the seconds for which probes may be silent or put off."""
+    if not case.is_alone:
+        return SILENT_SECONDS
+    return stall_timeout or (FULL_SECONDS if case.full_status else SILENT_SECONDS)

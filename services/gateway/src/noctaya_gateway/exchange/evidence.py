@@ -1,0 +1,69 @@
+"""Reads from a client's request whether its replica answers, fails or is silent (rule G22).
+
+Only the last piece of an answer is looked at: at its end, and once a second while it runs.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Final
+
+from noctaya_gateway.fallback.first_content import error_status, has_content
+from noctaya_gateway.keys.usage import NO_USAGE
+from noctaya_gateway.services.inference import runs_model
+
+if TYPE_CHECKING:
+    from noctaya_gateway.backends.balancer import Address, Balancer
+    from noctaya_gateway.exchange.transaction import Transaction
+    from noctaya_gateway.line.work import Work
+
+_LINES_OF_AN_ERROR: Final = 6
+"""A stream without a token has at most three events of two lines: a role, an error and its end."""
+_ACCEPTED: Final = re.compile(rb'"status": ?"(?:queued|in_progress)"')
+
+
+def note_end(balancer: Balancer, address: Address, transaction: Transaction, lines: int) -> None:
+    """Judge a complete response, of so many `lines` if it is a stream. A dying engine may end one well."""
+    work = transaction.work
+    if work is None or not work.is_answered:
+        return
+    if lines and (status := error_status(work.last_piece)):
+        balancer.note_status(address, status, work.client_id)
+        return
+    target = transaction.request.target
+    if transaction.usage is None or transaction.usage is NO_USAGE:
+        if not lines and _ACCEPTED.search(work.last_piece):
+            balancer.note_background(address)
+            return
+        is_empty = 0 < lines <= _LINES_OF_AN_ERROR and not has_content(work.last_piece)
+        if is_empty or not runs_model(target, b""):  # a translation may count tokens first
+            return
+    balancer.answered_target = target
+    balancer.note_output(address, work.client_id)
+    if balancer.on_answer is not None:
+        balancer.on_answer(address)
+
+
+def note_given_up(balancer: Balancer, address: Address, transaction: Transaction) -> None:
+    """Judge a request that the client or the gateway has ended before the engine did."""
+    if (work := transaction.work) is None:
+        return
+    if status := error_status(work.last_piece):
+        balancer.note_status(address, status, work.client_id)
+    elif work.is_answered and has_content(work.last_piece):
+        balancer.note_output(address, work.client_id)
+    elif transaction.body.whole and not transaction.answer.blocked:
+        balancer.note_wait(address, work.began_at)
+
+
+def note_progress(balancer: Balancer, address: Address, running: Iterable[Work | None]) -> None:
+    """Look for output that the running requests of a replica have had since the last look."""
+    is_noted = False
+    for work in running:
+        if work is None or not work.is_answered or error_status(work.last_piece):
+            continue
+        if not is_noted and has_content(work.last_piece):
+            balancer.note_output(address, work.client_id)
+            is_noted = True
+        work.last_piece = b""

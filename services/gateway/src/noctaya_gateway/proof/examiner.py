@@ -1,0 +1,160 @@
+"""Sends the probes that `backends/suspicions.py` asks for. The prover's timer and notice drive it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from http import HTTPStatus
+from typing import Final
+
+import msgspec
+from noctaya_api.v1alpha1.task import Task
+from noctaya_service.process.supervisor import Supervisor
+
+from noctaya_gateway.backends.balancer import Address, Balancer
+from noctaya_gateway.backends.json_client import Unreadable
+from noctaya_gateway.backends.suspicions import NOT_YET, Activity, Attempt, is_error
+from noctaya_gateway.catalogue.model_list import ModelList
+from noctaya_gateway.engines.room_reader import Read, source_of
+from noctaya_gateway.prompt_cache.cache import LONG_PROMPT
+from noctaya_gateway.prompt_cache.slots import EngineSlot
+from noctaya_gateway.proof.forms import Form, forms_of
+from noctaya_gateway.services.inference import task_of_path
+from noctaya_gateway.services.settings import ServiceSettings
+
+log = logging.getLogger(__name__)
+
+_NO_VERDICT: Final = HTTPStatus.NOT_FOUND
+_NO_ROUTE: Final = (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED)
+
+
+class _LoadedModel(msgspec.Struct):
+    name: str
+
+
+class _Loaded(msgspec.Struct):
+    """Ollama's `/api/ps`."""
+
+    models: list[_LoadedModel]
+
+
+@dataclass(eq=False, kw_only=True)
+class Examiner:
+    """Probes the suspected replicas of one service."""
+
+    balancer: Balancer
+    models: ModelList
+    settings: Callable[[], ServiceSettings]
+    is_busy: Callable[[Address], bool]
+    """Whether a replica runs a request of any gateway."""
+    is_saving: Callable[[Address], bool]
+    send: Callable[[Address, Form, str], Awaitable[int | None]]
+    read: Read
+    clock: Callable[[], float]
+    supervisor: Supervisor
+    _tasks: dict[Attempt[Address], asyncio.Task[None]] = field(default_factory=dict)
+
+    def follow(self, closed: Mapping[str, str]) -> None:
+        """Go on with the field `closed` of a new notice."""
+        addresses = {}
+        for name, case_id in closed.items():
+            host, _, port = name.rpartition(":")
+            try:
+                addresses[Address(host.strip("[]"), int(port))] = case_id
+            except ValueError:
+                log.warning("a closed replica without a port is ignored", extra={"address": name})
+        self.balancer.suspicions.follow(addresses, self.clock())
+
+    def review(self, on_result: Callable[[], None]) -> None:
+        """Send the probes that are due, and hang up on those that no longer matter."""
+        suspicions = self.balancer.suspicions
+        stall_timeout = self.settings().stall_timeout
+        for attempt in suspicions.due(self._activity, self.clock(), stall_timeout=stall_timeout):
+            self._tasks[attempt] = self.supervisor.start("proof", partial(self._run, attempt, on_result))
+        for attempt in list(self._tasks):
+            if not suspicions.awaits(attempt):
+                self._tasks.pop(attempt).cancel()
+
+    async def close(self) -> None:
+        """End all probes."""
+        for task in self._tasks.values():
+            task.cancel()
+        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+
+    def _activity(self, address: Address) -> Activity:
+        if not self.balancer.is_ready(address) or self.balancer.is_drained(address):
+            return Activity.AWAY
+        if self.is_saving(address):
+            return Activity.SAVING
+        if self.is_busy(address):
+            return Activity.BUSY
+        return Activity.CONNECTED if self.balancer.in_flight(address) else Activity.IDLE
+
+    async def _run(self, attempt: Attempt[Address], on_result: Callable[[], None]) -> None:
+        status = await self._probe(attempt.replica)
+        log.info("a suspected replica was probed", extra={"address": str(attempt.replica), "status": status})
+        self.balancer.suspicions.record(attempt, status, self.clock())
+        self._tasks.pop(attempt, None)
+        on_result()
+
+    async def _probe(self, address: Address) -> int | None:
+        """Return the status that sums up a replica's responses; None if no connection could be made."""
+        if self.models.has_several:
+            model = await self._loaded_model(address)
+            return await self._try_forms(address, model, list(Task)) if model else _NO_VERDICT
+        answered = task_of_path(self.balancer.answered_target)
+        tasks = self.settings().tasks or ([answered] if answered else list(Task))
+        return await self._try_forms(address, self.models.names.main, tasks)
+
+    async def _try_forms(self, address: Address, model: str, tasks: Sequence[Task]) -> int | None:
+        """Send one form after another, since one route may fail on a healthy engine."""
+        errors: dict[Task, int] = {}
+        refused: set[Task] = set()
+        for task in tasks:
+            for form in forms_of(task):
+                placed = await self._in_spare_slot(address, form) if task is Task.GENERATE else form
+                status = await self.send(address, placed, model)
+                if (
+                    status is None
+                    or status in NOT_YET
+                    or HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES
+                ):
+                    return status
+                if is_error(status):
+                    errors.setdefault(task, status)
+                elif status not in _NO_ROUTE:
+                    refused.add(task)
+        # A task that was only refused may be the model's own. Some engines fail at the routes of all others.
+        if not errors or refused.difference(errors):
+            return _NO_VERDICT
+        return next(iter(errors.values()))
+
+    async def _loaded_model(self, address: Address) -> str:
+        """Name a model that Ollama has in memory. Another might not fit, or push out one that is in use."""
+        try:
+            loaded = msgspec.json.decode(await self.read(address, "/api/ps"), type=_Loaded).models
+        except (Unreadable, msgspec.MsgspecError):
+            return ""
+        return loaded[0].name if loaded else ""
+
+    async def _in_spare_slot(self, address: Address, form: Form) -> Form:
+        """Name a slot without a long conversation. llama-server would take one that begins like the probe."""
+        if form.members is None or source_of(self.models, 0).engine != "llamacpp":
+            return form
+        with suppress(Unreadable, msgspec.MsgspecError):
+            slots = msgspec.json.decode(await self.read(address, "/slots"), type=list[EngineSlot])
+            spare = min((slot for slot in slots if not slot.is_processing), key=_tokens_in, default=None)
+            if spare is not None and _tokens_in(spare) < LONG_PROMPT:
+                return form._replace(members={**form.members, "id_slot": spare.id})
+        return form
+
+
+def _tokens_in(slot: EngineSlot) -> int:
+    """Count a slot's tokens. Where the build doesn't say, each slot that was used counts as long."""
+    if slot.n_prompt_tokens is not None:
+        return slot.n_prompt_tokens
+    return 0 if slot.id_task < 0 else LONG_PROMPT
