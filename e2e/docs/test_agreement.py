@@ -47,6 +47,16 @@ def offered(surface: str, program: str) -> set[str]:
     return set(re.findall(rf"^{program} (noctaya_\w+)", listed, re.M | re.I))
 
 
+def documented_options(command: str) -> set[str]:
+    """The flags in a command's table, and those of the common options that its section names."""
+    own = section(command, "reference/options.md")
+    usages = re.findall(r"^\| `(.*?)`", own, re.M)
+    common = section("Common options", "reference/options.md")
+    for flag in re.findall(r"--[\w-]+", own.partition("[Common options]")[2]):
+        usages += re.findall(rf"^\| `((?:-\w, )?{flag})[ `]", common, re.M)
+    return set(re.findall(r"-[\w-]+", " ".join(usages)))
+
+
 def test_the_page_of_options_has_every_option_under_its_command() -> None:
     options = re.findall(
         r"^(noctaya(?: \w[\w-]*)*) (-\S+)$", text("../e2e/promises/offered/commands.txt"), re.M
@@ -55,8 +65,7 @@ def test_the_page_of_options_has_every_option_under_its_command() -> None:
     other_names = {"noctaya pull", "noctaya rm", "noctaya ls"}
     for command, option in options:
         if command not in other_names:
-            usages = re.findall(r"^\| `(.*?)`", section(command, "reference/options.md"), re.M)
-            assert option in re.findall(r"-[\w-]+", " ".join(usages)), command
+            assert option in documented_options(command), command
 
 
 def first_column(table: str) -> set[str]:

@@ -3,6 +3,7 @@
 import argparse
 import re
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
@@ -19,6 +20,11 @@ INTRODUCTION = """\
 This page lists the arguments and options of each command, as `noctaya COMMAND -h` does. \
 [Commands](commands.md) has examples, and says what each command does.
 """
+TABLE_HEAD = "| Argument or option | Meaning |\n|---|---|\n"
+COMMON_FROM = 10
+"""An option that this many commands declare in the same words is described only once."""
+HelpLine = tuple[str, str]
+"""The usage and the meaning of an argument or option."""
 
 
 def render_help(text: str) -> str:
@@ -37,25 +43,51 @@ def render_row(usage: str, meaning: str) -> str:
     return f"| {' | '.join(cells)} |\n"
 
 
-def render_sections(name: str, command: Any) -> Iterator[str]:
-    """Yield the paragraphs for a command and its subcommands. Typer keeps the class of commands private."""
+def visible_commands(name: str, command: Any) -> Iterator[tuple[str, Any]]:
+    """Yield a command and its subcommands with their names. Typer keeps the class of commands private."""
     if command.hidden:
         return
+    yield name, command
+    for word, subcommand in sorted(getattr(command, "commands", {}).items()):
+        yield from visible_commands(f"{name} {word}", subcommand)
+
+
+def help_lines(command: Any) -> list[HelpLine]:
+    context = command.context_class(command)
+    return [line for parameter in command.params if (line := parameter.get_help_record(context))]
+
+
+def render_table(lines: list[HelpLine]) -> str:
+    return TABLE_HEAD + "".join(render_row(*line) for line in lines)
+
+
+def render_section(name: str, command: Any, common: list[HelpLine]) -> Iterator[str]:
+    """Yield the paragraphs for a command, which only name the common options that it takes."""
     yield f"## {name}\n"
     yield f"{render_help(command.get_short_help_str(limit=200))}\n"
-    context = command.context_class(command, info_name=name)
-    records = [parameter.get_help_record(context) for parameter in command.params]
-    if rows := "".join(render_row(*record) for record in records if record):
-        yield f"| Argument or option | Meaning |\n|---|---|\n{rows}"
-    for word, subcommand in sorted(getattr(command, "commands", {}).items()):
-        yield from render_sections(f"{name} {word}", subcommand)
+    lines = help_lines(command)
+    if own := [line for line in lines if line not in common]:
+        yield render_table(own)
+    usages = " ".join(usage for usage, meaning in lines if (usage, meaning) in common)
+    if flags := re.findall(r"--[\w-]+", usages):
+        yield f"[Common options](#common-options): {render_help(', '.join(flags))}.\n"
+
+
+def render_page() -> str:
+    commands = dict(visible_commands("noctaya", typer.main.get_command(app)))
+    uses = Counter(line for command in commands.values() for line in help_lines(command))
+    common = [line for line, count in uses.items() if count >= COMMON_FROM and line[0].startswith("-")]
+    paragraphs = [INTRODUCTION, "## Common options\n", render_table(common)]
+    for name, command in commands.items():
+        paragraphs += render_section(name, command, common)
+    return "\n".join(paragraphs)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m noctaya_docs.options", description=__doc__)
     parser.add_argument("--check", action="store_true", help="fail if the page is out of date")
     options = parser.parse_args()
-    page = "\n".join([INTRODUCTION, *render_sections("noctaya", typer.main.get_command(app))])
+    page = render_page()
     if not options.check:
         PAGE.write_text(page, encoding="utf-8")
     elif not PAGE.exists() or PAGE.read_text(encoding="utf-8") != page:
