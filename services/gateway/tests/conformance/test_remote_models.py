@@ -17,6 +17,7 @@ from .harness.backend import SSE_PIECES, Call, FakeBackend, hold
 from .harness.client import CHAT, connected, leave_all
 from .harness.services import ServicesRig, chat, name_model, named_model
 from .test_g3_websocket import UPGRADE
+from .test_g24_proof import fail
 from .test_tls import server_context
 
 KEY = b"sk-of/the-owner-0123456789"
@@ -80,6 +81,13 @@ async def test_the_provider_gets_the_configured_path_name_and_key_and_nothing_of
         b"User-Agent: noctaya",
         b"Authorization: Bearer " + KEY,
     ]
+
+
+async def test_a_provider_that_gives_errors_is_not_suspected(rig: ServicesRig) -> None:
+    rig.backends["hosted"].script = fail
+    for _ in range(3):
+        assert (await rig.gateway.ask(body=HOSTED)).status >= 500
+    await rig.shows("hosted", failing=(), suspects=(), can_examine=False)
 
 
 async def test_the_key_of_the_engines_is_not_inherited(rig: ServicesRig) -> None:

@@ -9,6 +9,7 @@ from collections import deque
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.pool import UpstreamPool
 from noctaya_gateway.bodies.budget import BufferBudget
+from noctaya_gateway.catalogue.model_names import NO_NAMES
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.exchange.context import ProxyContext
 from noctaya_gateway.exchange.exchange import ServiceDispatcher
@@ -132,11 +133,13 @@ class _Pool(UpstreamPool):
 
 
 class Gateway:
-    def __init__(self, name, settings):
+    def __init__(self, name, settings, models=NO_NAMES):
         self.name = name
         self.budget = BufferBudget(2**28)
         self.context = ProxyContext(budget=self.budget, max_body=2**20, body_timeout=30)
-        self.service = Service(ServiceSettings(backend_url="http://h", **settings), timers=self.context.loop)
+        self.service = Service(
+            ServiceSettings(backend_url="http://h", **settings), timers=self.context.loop, models=models
+        )
         self.service.connect(pool=_Pool(idle_seconds=1e9), budget=self.budget)
         self.dispatcher = ServiceDispatcher(self.context, self.service)
         self.callers = []

@@ -90,6 +90,8 @@ class _Case(Generic[Replica]):
     full_status: int | None = None
     """With which the engine has put off the last probe."""
     is_alone: bool = False
+    has_waits: bool = False
+    """Whether clients have waited in vain, and not only got errors."""
 
     @property
     def is_closed(self) -> bool:
@@ -156,7 +158,7 @@ class Suspicions(Generic[Replica]):
         """Note a server error, also one inside a stream."""
         self.streaks.note_error(replica, status, now, client)
         if self.streaks.open[replica].count % AVOIDED_AFTER == 0:
-            self._suspect(replica, now)
+            self._suspect(replica, now, has_waits=status == HTTPStatus.GATEWAY_TIMEOUT)
 
     def note_wait(self, replica: Replica, sent_at: float, now: float) -> None:
         """Note a request that was given up while it waited for output."""
@@ -164,7 +166,7 @@ class Suspicions(Generic[Replica]):
         history.waited += now - max(sent_at, history.output_at)
         if history.waited >= SILENT_SECONDS:
             history.waited = 0.0
-            self._suspect(replica, now)
+            self._suspect(replica, now, has_waits=True)
 
     def note_background(self, replica: Replica, now: float) -> None:
         """Note that the engine has accepted work which it does without a connection."""
@@ -293,7 +295,7 @@ class Suspicions(Generic[Replica]):
         """Return the report's field `answered_probe`."""
         return tuple(str(replica) for replica, each in self._histories.items() if each.has_answered_probe)
 
-    def _suspect(self, replica: Replica, now: float) -> None:
+    def _suspect(self, replica: Replica, now: float, *, has_waits: bool) -> None:
         due_at = max(now, self._histories[replica].probed_at + PAUSE_SECONDS)
         case = self.cases.get(replica)
         if case is None:
@@ -301,6 +303,7 @@ class Suspicions(Generic[Replica]):
         elif not case.is_closed:
             case.raised_at = now
             case.due_at = min(case.due_at, due_at)
+        self.cases[replica].has_waits |= has_waits
 
     def _clear(self, replica: Replica) -> None:
         self._histories[replica].cleared_id = self.cases.pop(replica).id
@@ -335,6 +338,9 @@ class Suspicions(Generic[Replica]):
         if is_alone and not case.is_alone:
             case.start_over(now)
         case.is_alone = is_alone
+        if has_work and not case.has_waits:
+            # Else one client's errors would close a replica that is busy with another's long prompt.
+            case.unanswered_since += now - case.looked_at
 
         if now - case.unanswered_since >= _patience(case, stall_timeout):
             # An engine without work is not full, whatever it says.
