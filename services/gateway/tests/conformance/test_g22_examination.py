@@ -84,3 +84,18 @@ async def test_g22_no_probe_goes_out_while_a_conversation_is_restored(two: Pair,
     llama.disk_is_free.set()
     assert await reading == 0
     await two.rig.shows(two.model, ready_endpoints=1)
+
+
+async def test_g22_the_prompt_cache_knows_which_used_slot_a_probe_may_take(two: Pair, tmp_path: Path) -> None:
+    await two.start(promptCacheDir=str(tmp_path))
+    two.engine.documents["/v1/models"] = {"data": [{"id": f"org/{two.model}", "owned_by": "llamacpp"}]}
+    await two.rig.set_healthy(**{two.model: True})
+    llama = Llama(two, tmp_path)
+    llama.start(slots=2)
+    await llama.reads(ALICE)
+    await llama.reads("Title?")
+    two.engine.reads.clear()
+    two.engine.script = fail
+    for _ in range(3):
+        await two.ask()
+    assert json.loads((await held_probe(two.engine)).data)["id_slot"] == 1

@@ -118,9 +118,9 @@ class PromptCache:
         """Why the last save or restore failed or was skipped; empty after a save."""
         return self._disk.problem
 
-    def is_saving(self, address: Address) -> bool:
-        """Tell whether an engine's slots are being saved or restored."""
-        return address in self._engines and self._engines[address].lock.locked()
+    def engine_at(self, address: Address) -> EngineCache | None:
+        """Return the engine at `address`, if its conversations are followed."""
+        return self._engines.get(address)
 
     def visit(
         self, address: Address, body: RequestBody, work: Work | None, send: Callable[[Address], None]

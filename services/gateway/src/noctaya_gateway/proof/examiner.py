@@ -20,7 +20,8 @@ from noctaya_gateway.backends.json_client import Unreadable
 from noctaya_gateway.backends.suspicions import NOT_YET, Activity, Attempt, is_error
 from noctaya_gateway.catalogue.model_list import ModelList
 from noctaya_gateway.engines.room_reader import Read, source_of
-from noctaya_gateway.prompt_cache.cache import LONG_PROMPT
+from noctaya_gateway.prompt_cache.cache import LONG_PROMPT, PromptCache
+from noctaya_gateway.prompt_cache.engine import EngineCache
 from noctaya_gateway.prompt_cache.slots import EngineSlot
 from noctaya_gateway.proof.forms import Form, forms_of
 from noctaya_gateway.services.inference import task_of_path
@@ -51,7 +52,7 @@ class Examiner:
     settings: Callable[[], ServiceSettings]
     is_busy: Callable[[Address], bool]
     """Whether a replica runs a request of any gateway."""
-    is_saving: Callable[[Address], bool]
+    prompt_cache: Callable[[], PromptCache | None]
     send: Callable[[Address, Form, str], Awaitable[int | None]]
     read: Read
     clock: Callable[[], float]
@@ -88,11 +89,15 @@ class Examiner:
     def _activity(self, address: Address) -> Activity:
         if not self.balancer.is_ready(address) or self.balancer.is_drained(address):
             return Activity.AWAY
-        if self.is_saving(address):
+        if (cache := self._cache_of(address)) is not None and cache.lock.locked():
             return Activity.SAVING
         if self.is_busy(address):
             return Activity.BUSY
         return Activity.CONNECTED if self.balancer.in_flight(address) else Activity.IDLE
+
+    def _cache_of(self, address: Address) -> EngineCache | None:
+        cache = self.prompt_cache()
+        return None if cache is None else cache.engine_at(address)
 
     async def _run(self, attempt: Attempt[Address], on_result: Callable[[], None]) -> None:
         status = await self._probe(attempt.replica)
@@ -147,14 +152,18 @@ class Examiner:
             return form
         with suppress(Unreadable, msgspec.MsgspecError):
             slots = msgspec.json.decode(await self.read(address, "/slots"), type=list[EngineSlot])
-            spare = min((slot for slot in slots if not slot.is_processing), key=_tokens_in, default=None)
-            if spare is not None and _tokens_in(spare) < LONG_PROMPT:
+            tokens_in = partial(_tokens_in, cache=self._cache_of(address))
+            spare = min((slot for slot in slots if not slot.is_processing), key=tokens_in, default=None)
+            if spare is not None and tokens_in(spare) < LONG_PROMPT:
                 return form._replace(members={**form.members, "id_slot": spare.id})
         return form
 
 
-def _tokens_in(slot: EngineSlot) -> int:
-    """Count a slot's tokens. Where the build doesn't say, each slot that was used counts as long."""
+def _tokens_in(slot: EngineSlot, cache: EngineCache | None) -> int:
+    """Count a slot's tokens. If neither the build nor the cache knows them, a used slot counts as long."""
     if slot.n_prompt_tokens is not None:
         return slot.n_prompt_tokens
+    if cache is not None:
+        conversation = cache.slots.in_slot(slot)
+        return 0 if conversation is None else conversation.tokens
     return 0 if slot.id_task < 0 else LONG_PROMPT

@@ -25,6 +25,7 @@ from noctaya_gateway.engines.catalogue_reader import CatalogueReader
 from noctaya_gateway.engines.room_reader import RoomReader, source_of
 from noctaya_gateway.errors import AuthenticationUnavailable
 from noctaya_gateway.line.room import Room
+from noctaya_gateway.prompt_cache.cache import PromptCache
 from noctaya_gateway.proof.examiner import Examiner
 from noctaya_gateway.proof.forms import Form
 from noctaya_gateway.proof.prover import Prover, read_notice
@@ -49,7 +50,7 @@ class ReplicaWatch:
         tls: for an https backend.
         files: looks at the endpoints files of several services; None for one alone.
         standby: takes the place of the probes; None for a service without standby.
-        is_saving: whether a replica saves or restores a conversation.
+        prompt_cache: gives the service's saved conversations, which a probe must not disturb.
         log_name: `namespace/name`; empty where there is one service.
     """
 
@@ -67,13 +68,13 @@ class ReplicaWatch:
         tls: ssl.SSLContext | None,
         files: EndpointFiles | None = None,
         standby: Standby | None = None,
-        is_saving: Callable[[Address], bool] = lambda address: False,
+        prompt_cache: Callable[[], PromptCache | None] = lambda: None,
         log_name: str = "",
     ) -> None:
         self._log_name = log_name
         self._prover: Prover | None = None
         """It is made for the first notice of a probe, or the first suspicion."""
-        self._is_saving = is_saving
+        self._prompt_cache = prompt_cache
         self._standby = standby
         self._settings = settings
         self._balancer = balancer
@@ -247,7 +248,7 @@ class ReplicaWatch:
             models=self._models,
             settings=lambda: self._settings,
             is_busy=self._room.is_busy,
-            is_saving=self._is_saving,
+            prompt_cache=self._prompt_cache,
             send=self._send_form,
             read=self._read_body,
             clock=loop.time,

@@ -445,7 +445,7 @@ class Service:
             tls=tls,
             files=files,
             standby=self.standby,
-            is_saving=lambda address: self.prompt_cache is not None and self.prompt_cache.is_saving(address),
+            prompt_cache=lambda: self.prompt_cache,
             log_name=self.log_name,
         )
         with about(self.log_name):
