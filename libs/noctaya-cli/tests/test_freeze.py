@@ -166,8 +166,8 @@ async def test_a_stop_waits_for_an_engine_that_answers(engine) -> None:
         ({"failing": (FailingReplica(address="127.0.0.1:20002", errors=3, seconds=10),)}, None),
         ({"silent_seconds": 59}, None),
         ({"silent_seconds": 60}, "StreamSilent"),
-        ({"unanswered_seconds": 599}, None),
-        ({"unanswered_seconds": 600}, "StreamSilent"),
+        ({"unanswered_seconds": 299}, None),
+        ({"unanswered_seconds": 300}, "EngineSilent"),
         ({"unanswered_seconds": 600, "progress_seconds": 1}, None),
         ({"unresponsive": (UnresponsiveReplica(address="127.0.0.1:20001", seconds=9),)}, None),
         (

@@ -178,7 +178,8 @@ async def test_a_failing_replica_stops_first_and_is_replaced_only_while_another_
         stats = ListedService(
             namespace="", name="svc", state=ServiceState.READY, failing=failing, answered_at=answered_at
         )
-        replicas.judge(stats, now=1000)
+        if outdone := replicas.judge(stats, now=1000):
+            outdone.stop()
         return [replica.port for replica in replicas.live]
 
     machine = FakeMachine()

@@ -83,6 +83,16 @@ def test_explain_says_that_the_fallback_answers(
     assert "refuses" not in text
 
 
+@pytest.mark.parametrize("open_replicas", [0, 1])
+def test_the_fallback_of_a_failing_engine_answers_only_once_that_is_closed(
+    remote: FakeApi, say: Command, open_replicas: int
+) -> None:
+    failing = objects.condition("Degraded", "True", "RequestsFailing")
+    set_chat(remote, phase="Degraded", replicas=1, conditions=[failing])
+    remote.texts[PAGE] = objects.listed("chat", "hosted", readyEndpoints=open_replicas)
+    assert (MEANWHILE in say("explain", "chat")) == (open_replicas == 0)
+
+
 def test_explain_promises_no_fallback_that_is_not_used(remote: FakeApi, say: Command) -> None:
     set_chat(remote, phase="Ready", replicas=1)
     assert MEANWHILE not in say("explain", "chat")

@@ -1,6 +1,6 @@
 """`explain` and `status` during and after a repair."""
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -31,6 +31,22 @@ def test_a_repair_is_not_called_healthy(status: dict[str, Any]) -> None:
     assert "Nothing" not in page(found)
     assert found.service.notes(NOW) == [MESSAGE]
     assert json_of(found)["repair"].keys() == {"state", "message", "since"}
+
+
+@pytest.mark.parametrize(("state", "verdict"), [("Starting", "has answered yet"), ("Repaired", "Nothing is")])
+def test_a_replacement_is_shown_with_the_end_of_the_old_log(state: str, verdict: str) -> None:
+    cause = "the engine in Pod chat-1 was replaced because it did not answer a test request"
+    log = "\n".join(f"line {number}." for number in range(20))
+    replaced = {"time": "2027-01-01T12:00:00Z", "message": cause, "log": log}
+    repair = {"state": state, "steps": ["Pod"], "message": cause, "replaced": replaced}
+    service = view_of(objects.llm_service(repair=repair))
+    text = page(Explanation(service=service, now=NOW))
+    assert text.count(cause) == 1
+    assert verdict in text
+    assert "line 19." in text
+    assert "line 1." not in text
+    assert service.notes(NOW) == [f"10m ago, {cause}"]
+    assert not service.notes(NOW + timedelta(hours=2))
 
 
 def test_a_finished_repair_is_history() -> None:

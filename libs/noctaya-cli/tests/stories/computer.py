@@ -1,6 +1,7 @@
 """A computer with one GPU, on which the whole of `noctaya run` works. Only its files are real."""
 
 import asyncio
+import json
 import os
 import shutil
 import signal
@@ -55,6 +56,7 @@ class Computer:
         self.home = home
         self.clock = clock
         self.models_file = home / "models.yaml"
+        self._events_file = home / "events"
         self.hardware = Hardware(Capacity(devices=(Memory(total=GPU_MEMORY),), host=Memory(total=64 * GIB)))
         self.children: dict[int, Gateway | LlamaServer | Agent] = {}
         """All that there have been, by their pids."""
@@ -95,7 +97,7 @@ class Computer:
     async def start_run(self) -> None:
         environment = dict(os.environ)
         options = with_arguments(
-            RunOptions(files=[]),
+            RunOptions(files=[], events=self._events_file),
             [str(self.models_file)],
             settings=GivenSettings(),
             engine_arguments=(),
@@ -131,6 +133,17 @@ class Computer:
         self.clock.stir()
         await asyncio.sleep(1.1)
         return read_runs()[-1].state
+
+    def replaced_engines(self) -> list[LlamaServer]:
+        """List those that any run has replaced for not answering."""
+        pids = {}
+        replaced = []
+        for event in map(json.loads, self._events_file.read_text().splitlines()):
+            if event["event"] == "process_started":
+                pids[event["replica"]] = event["pid"]
+            elif event["event"] == "engine_replaced":
+                replaced.append(self.children[pids[event["replica"]]])
+        return replaced
 
     # What the run and the gateway get in place of the operating system
 

@@ -22,6 +22,9 @@ from ..gguf_files import gguf_bytes
 GIB = 1 << 30
 GPU_MEMORY = 12 * GIB
 NONSENSE = "........"
+POISON = "a prompt that fails on every engine"
+SLOW_SECONDS = 200
+"""What each answer of a slow engine takes, also that to the probe."""
 _LOAD_SECONDS = 3
 _BYTES_OF_A_TOKEN = 14_336
 WIDTH = 8
@@ -45,6 +48,15 @@ class Build(StrEnum):
     REFUSES_THE_PROBE = "refuses-the-probe"
     FAILS_THE_PROBE = "fails-the-probe"
     DROPS_THE_PROBE = "drops-the-probe"
+
+
+class Fault(StrEnum):
+    """What befalls one running process, whose health checks go on passing."""
+
+    ERRORS = "errors"
+    STUCK = "stuck"
+    """It also ignores SIGTERM."""
+    SLOW = "slow"
 
 
 def gguf_header(label: str, size: int) -> bytes:
@@ -103,12 +115,22 @@ class LlamaServer(Engine):
         self.log = log
         self.connections: list[Connection] = []
         self.hangs = False
+        self.fault: Fault | None = None
         self._build = Build(self.program.read_text())
         self._weights: BinaryIO | None = None
         self._label = ""
         scaled = filter(None, self.flags.get("--lora-scaled", "").split(","))
         self.adapters = [Path(each.removesuffix(":0")) for each in scaled]
         self._adapter_labels: list[str] = []
+
+    @property
+    def is_sound(self) -> bool:
+        """Whether it answers every good request, however slowly."""
+        return self._build is Build.GOOD and not self.hangs and self.fault in {None, Fault.SLOW}
+
+    def say(self, line: str) -> None:
+        with self.log.open("a") as log:
+            print(line, file=log)
 
     async def load(self, hardware: Hardware) -> None:
         await asyncio.sleep(0.1)
@@ -145,12 +167,11 @@ class LlamaServer(Engine):
 
     def _fail(self, line: str) -> None:
         if self.running:
-            with self.log.open("a") as log:
-                print(line, file=log)
+            self.say(line)
             self.exit(Exit(code=1))
 
     def terminate(self) -> None:
-        if not self.hangs:
+        if not self.hangs and self.fault is not Fault.STUCK:
             super().terminate()
 
     def exit(self, ended: Exit) -> None:
@@ -179,8 +200,13 @@ class LlamaServer(Engine):
 
     async def _answer(self, connection: Connection, request: dict[str, Any]) -> None:
         is_intact = self.running and label_of(self._weights) == self._label
-        await asyncio.sleep(request.get("seconds", 0.1))
+        await asyncio.sleep(SLOW_SECONDS if self.fault is Fault.SLOW else request.get("seconds", 0.1))
         match self._build:
+            case _ if self.fault is Fault.STUCK:
+                pass
+            case _ if self.fault is Fault.ERRORS or POISON in str(request):
+                self.say("llama_decode: failed to decode, ret = -3")
+                connection.reply(500, {"error": {"message": "Compute error"}})
             case Build.DIES_AT_A_REQUEST:
                 self._fail("CUDA error: an illegal memory access was encountered")
             case Build.ANSWERS_500:

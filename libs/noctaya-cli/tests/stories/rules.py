@@ -4,9 +4,10 @@ import asyncio
 from pathlib import Path
 
 from noctaya_cli.local.runs import RunState
+from noctaya_kit.simulation.clock import now
 
 from .edits import SIZES, Entry, mistakes_in
-from .programs import NONSENSE, LlamaServer
+from .programs import NONSENSE, Fault, LlamaServer
 from .stage import ALIAS, Answer, Broken, Stage
 
 SETTLING = 10
@@ -51,15 +52,26 @@ async def rest(stage: Stage) -> None:
 
 async def _end_faults(stage: Stage) -> None:
     for engine in stage.computer.hardware.engines:
-        if (
-            engine.hangs and "--alias" not in engine.flags
-        ):  # the manual leaves a `command` that hangs to its owner
-            engine.kill()
+        if engine.fault is Fault.SLOW:
+            engine.fault = None
+        if (engine.hangs or engine.fault) and "--alias" not in engine.flags:
+            engine.kill()  # the manual leaves a `command` that goes bad to its owner
     await asyncio.gather(*stage.copies.values())
     for answer in await asyncio.gather(*stage.requests):
         _check_answer(stage, answer)
     stage.requests.clear()
     await asyncio.sleep(SETTLING)
+    sound = [each.log.stem for each in stage.computer.replaced_engines() if each.is_sound]
+    require(not sound, "no healthy engine is replaced", sound)
+
+
+async def _ask_until_replaced(stage: Stage, name: str) -> None:
+    """Only clients raise a suspicion. They also keep the model awake, so that no sleep ends the fault."""
+    deadline = now() + 2 * RECOVERY
+    while bad := [each.log.stem for each in stage.engines(name) if each.fault]:
+        require(now() < deadline, "an engine that has gone bad is replaced", bad)
+        await asyncio.gather(*(stage.answer(name, patience=30) for _ in stage.engines(name)))
+        await asyncio.sleep(SETTLING)
 
 
 def _is_own(answer: Answer) -> bool:
@@ -112,6 +124,7 @@ async def _check_refusal(stage: Stage) -> None:
 
 
 async def _check_model(stage: Stage, name: str) -> Answer:
+    await _ask_until_replaced(stage, name)
     answer = await stage.answer(name)
     _check_answer(stage, answer)
     entry = stage.models[name]
@@ -137,7 +150,7 @@ async def _check_model(stage: Stage, name: str) -> Answer:
 
 async def _state_after(stage: Stage, answer: Answer) -> RunState:
     """One request may be the client's fault, so only a row of errors or a long wait must show."""
-    if answer.status not in {0, 500, 502}:
+    if answer.status not in {0, 500, 502, 504}:
         return await stage.computer.state()
     for _ in range(3):
         await stage.send(answer.name)
@@ -170,6 +183,7 @@ def _check_status(stage: Stage, answer: Answer, state: RunState) -> None:
     lines = [state.edit_refusal, state.left_out.get(name, "")]
     lines += [problem.text for view in views for problem in view.problems]
     lines += [str(view.update.stored) for view in views if view.update and view.update.is_rolled_back]
+    lines += [view.repairing for view in views]
     red = " ".join(filter(None, lines))
     if stage.can_work(name):
         has_reason = name in stage.shaken or not all(map(stage.trained.get, stage.variants(name)))

@@ -16,7 +16,7 @@ from noctaya_kit.simulation.gateway import Caller
 
 from .computer import Computer
 from .edits import SIZES, Entry, as_written, mistakes_in
-from .programs import GIB, WIDTH, Build, LlamaServer, adapter_bytes, gguf_header, label_of
+from .programs import GIB, POISON, WIDTH, Build, Fault, LlamaServer, adapter_bytes, gguf_header, label_of
 
 ALIAS = "default"
 PATIENCE = 2 * 3600
@@ -84,10 +84,24 @@ class Stage:
     async def pause(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
-    async def answer(self, name: str, seconds: float = 0.1, *, key: str | None = None) -> Answer:
+    async def poison(self, name: str) -> None:
+        """For a minute and a half, a client repeats a request that gets a server error from any engine."""
+        for _ in range(6):
+            await self.answer(name, prompt=POISON, patience=30)
+            await asyncio.sleep(15)
+
+    async def answer(
+        self,
+        name: str,
+        seconds: float = 0.1,
+        *,
+        key: str | None = None,
+        prompt: str = "Hi",
+        patience: float = PATIENCE,
+    ) -> Answer:
         computer = self.computer
         body = json.dumps(
-            {"model": name, "messages": [{"role": "user", "content": "Hi"}], "seconds": seconds}
+            {"model": name, "messages": [{"role": "user", "content": prompt}], "seconds": seconds}
         )
         headers = {
             "host": "localhost",
@@ -99,7 +113,7 @@ class Stage:
         computer.clock.stir()
         computer.clock.clients += 1
         with suppress(TimeoutError):
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(patience):
                 if computer.gateway.healthy:
                     caller = await computer.gateway.post("/v1/chat/completions", headers, body.encode())
         computer.clock.clients -= 1
@@ -205,6 +219,11 @@ class Stage:
         self.shaken.update(SIZES)
         for engine in self.engines(name):
             engine.hangs = True
+
+    async def go_bad(self, name: str, fault: str) -> None:
+        self.shaken.update(SIZES)
+        for engine in self.engines(name):
+            engine.fault = Fault(fault)
 
     async def crash_gateway(self) -> None:
         self.shaken.update(SIZES)

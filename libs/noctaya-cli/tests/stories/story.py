@@ -11,6 +11,7 @@ from noctaya_kit.simulation.processes import simulated
 from . import rules
 from .computer import switched_on
 from .edits import MISTAKES, VALUES, Entry
+from .programs import Fault
 from .stage import Stage
 
 Step = tuple[Any, ...]
@@ -79,6 +80,7 @@ def _meanwhile(names: list[str]) -> st.SearchStrategy[Step]:
     return st.one_of(
         _step("send", names, [1, 20]),
         _step("ask", names),
+        _step("go_bad", names, [each.value for each in Fault]) | _step("poison", names),
         _step("pause", [1, 3, 100, 5000]),
         st.sampled_from([*faults, ("crash_gateway",), ("restart", "SIGTERM"), ("restart", "power cut")]),
     )

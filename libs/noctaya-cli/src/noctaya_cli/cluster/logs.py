@@ -69,7 +69,7 @@ def read_logs(
     if failed:
         update = status.get("update") or {}
         # `lastFailure` is cleared once the last good revision serves again.
-        failure = failure or update.get("failure")
+        failure = failure or update.get("failure") or (status.get("repair") or {}).get("replaced")
         if not failure and update.get("reason"):
             raise ClusterError(f"{namespace}/{name} has no log of a failed engine; {update.get('message')}")
         if not failure:

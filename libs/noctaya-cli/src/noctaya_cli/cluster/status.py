@@ -7,7 +7,7 @@ answer, the numbers are unknown and the rest of the picture stands.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial, reduce
@@ -138,7 +138,7 @@ def _read(
 
 
 def _ask_numbers(
-    cluster: Reader, on_unreachable: Callable[[str], None], pod: Object
+    cluster: Reader, on_unreachable: Callable[[str], None], failing: Collection[Key], pod: Object
 ) -> Mapping[Key, GatewayNumbers] | None:
     """Ask a shared gateway for its list of services, and another gateway for its metrics."""
     gateway = gateway_of(pod)
@@ -146,10 +146,15 @@ def _ask_numbers(
         if (metrics := _read(cluster, METRICS, pod, on_unreachable)) is None:
             return None
         numbers = numbers_of(metrics)
-        # The metrics name no clients.
-        if numbers.line.waiting and (own := _read(cluster, SERVICES, pod)) and own.services:
-            numbers = replace(numbers, line=Line.of(own.services[0]))
-        return {(gateway.namespace, gateway.name): numbers}
+        key = gateway.namespace, gateway.name
+        # The metrics name no clients, and don't say whether a failing replica still gets requests.
+        needs_list = numbers.line.waiting or key in failing
+        if needs_list and (own := _read(cluster, SERVICES, pod)) and own.services:
+            listed_numbers = GatewayNumbers.of(own.services[0])
+            numbers = replace(
+                numbers, line=listed_numbers.line, has_open_replica=listed_numbers.has_open_replica
+            )
+        return {key: numbers}
     if (listed := _read(cluster, SERVICES, pod, on_unreachable)) is None:
         return None
     return {(each.namespace, each.name): GatewayNumbers.of(each) for each in listed.services}
@@ -163,7 +168,8 @@ def _read_numbers(
 ) -> dict[Key, GatewayNumbers]:
     """Sum the numbers of each service; a service whose gateways don't answer is absent."""
     parts = defaultdict[Key, list[GatewayNumbers]](list)
-    for pod, answer in ask_each(pods, partial(_ask_numbers, cluster, on_unreachable)):
+    failing = {each.key for each in services if each.fallback and each.ready and each.degraded}
+    for pod, answer in ask_each(pods, partial(_ask_numbers, cluster, on_unreachable, failing)):
         if answer is None:
             continue
         for key, numbers in answer.items():

@@ -32,7 +32,7 @@ def logs(  # noqa: PLR0917
         int | None,
         typer.Option("--tail", metavar="N", min=0, max=10**9, help="Only each engine's last N lines."),
     ] = None,
-    failed: Annotated[bool, typer.Option("--failed", help="The last start that failed.")] = False,
+    failed: Annotated[bool, typer.Option("--failed", help="The last engine that failed.")] = False,
     namespace: Namespace = None,
     kubeconfig: Kubeconfig = None,
     context: Context = None,

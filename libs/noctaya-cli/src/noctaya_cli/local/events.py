@@ -45,6 +45,7 @@ class EventKind(StrEnum):
     REPLICA_EXITED = "replica_exited"
     REPLICA_BACKOFF = "replica_backoff"
     REPLICA_GONE = "replica_gone"
+    ENGINE_REPLACED = "engine_replaced"
     ACTIVATION_DOOMED = "activation_doomed"
     FIRST_BYTE = "first_byte"
     AWAITS_ACCELERATORS = "awaits_accelerators"

@@ -28,6 +28,8 @@ class GatewayFiles:
         self._notice = ControlFile(notice_file(directory, service), failed=failed)
         self._probe = ControlFile(Path(f"{running_file(directory, service)}{FILE_SUFFIX}"), failed=failed)
         self._all = self._endpoints, self._failure, self._notice, self._probe
+        self._update_notice = ProbeNotice()
+        self._closed: dict[str, str] = {}
         self._generation = ""
         self._restart_at = 0.0
 
@@ -45,8 +47,19 @@ class GatewayFiles:
         self._notice.tell_if_new(text)
 
     def probe(self, notice: ProbeNotice) -> None:
-        """Say which replicas get a test request, and which get no client."""
-        self._probe.tell_if_new(notice.text() if notice.id or notice.barred else "")
+        """Say which replicas of an update get a test request, and which get no client."""
+        self._update_notice = notice
+        self._write_probe_notice()
+
+    def close_replicas(self, closed: dict[str, str]) -> None:
+        """Name the suspect replicas that get no new requests; see `ProbeNotice.closed`."""
+        if closed != self._closed:
+            self._closed = closed
+            self._write_probe_notice()
+
+    def _write_probe_notice(self) -> None:
+        notice = self._update_notice.model_copy(update={"closed": self._closed})
+        self._probe.tell_if_new(notice.text() if notice.id or notice.barred or notice.closed else "")
 
     def refuse(self, reason: str, *, restart_in: float = 0.0) -> None:
         """End the wait of the held requests. No engine starts for the next `restart_in` seconds."""

@@ -91,6 +91,8 @@ class RunningService(_Document):
     """Why the gateway can't use its fallback; empty if it can."""
     fallback_failure: str = ""
     """Why its fallback gives no answer; empty after a success."""
+    has_open_replica: bool | None = None
+    """Whether the gateway sends new requests to a replica."""
     line: Line = Line()
     prompt_cache: PromptCacheView = PromptCacheView()
     planned_size: Size | None = None
@@ -132,6 +134,7 @@ class RunningService(_Document):
             malformed_keys=self.malformed_keys,
             fallback_problem=self.fallback_problem,
             fallback_failure=self.fallback_failure,
+            has_open_replica=self.has_open_replica,
             line=self.line,
         )
         return with_numbers(view, numbers)

@@ -9,10 +9,11 @@ from noctaya_core.engine.settings import CommandLine
 from noctaya_core.engine.tasks import stated_task
 from rich.filesize import decimal
 
-from noctaya_cli.local.events import Event, EventKind
+from noctaya_cli.local.events import Event, EventKind, note_event
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.weights import DownloadProgress
 from noctaya_cli.text.first_request import curl_arguments, listing_arguments
+from noctaya_cli.text.notes import DRY_RUN_ONLY
 from noctaya_cli.views.origin import Origin
 from noctaya_cli.views.state import STATE_OF_PHASE, State
 
@@ -32,6 +33,7 @@ SENTENCES = {
     EventKind.REPLICA_EXITED: "engine {replica} ended ({reason}) after {ran_seconds:g} s",
     EventKind.REPLICA_BACKOFF: "engine {replica} starts again in {seconds:g} s",
     EventKind.REPLICA_GONE: "engine {replica} has stopped",
+    EventKind.ENGINE_REPLACED: "{text}",
     EventKind.ACTIVATION_DOOMED: "can't start: {reason}",
     EventKind.SCHEDULE: "{text}",
     EventKind.AWAITS_ACCELERATORS: "{reason}",
@@ -82,6 +84,12 @@ def _starts_or_stops(event: Event) -> bool:
     return event.kind is EventKind.SCALED and {event.details["from"], event.details["to"]} <= {0, 1}
 
 
+def remarks_on(plan: ServicePlan) -> list[tuple[EventKind, str]]:
+    """List the kind and text of the event for each of a plan's notes and warnings."""
+    notes = [note_event(each) for each in plan.notes if each.code != DRY_RUN_ONLY]
+    return [*notes, (EventKind.WARNING, plan.warning)] if plan.warning else notes
+
+
 def describe_keep(keep: Keep | None) -> str:
     """Say what a pin, a wake or a sleep asks for from now on."""
     if keep is None:
@@ -130,8 +138,7 @@ def curl_line(plan: ServicePlan, *, url: str, keyed: bool) -> str:
     )
     family = next(programs, Family.CUSTOM)
     task = stated_task(plan.endpoint.optional) or _likely_task(line.replace("=", " ").split(), family)
-    has_command = plan.family == Family.CUSTOM and plan.origin is Origin.MODELS_FILE
-    if has_command and family is Family.CUSTOM and not task:
+    if plan.is_command and family is Family.CUSTOM and not task:
         return f"curl {listing_arguments(url=url, keyed=keyed)}"
     # After `noctaya run ADAPTER`, the base's answer would pass for the adapter's.
     adapters = list(plan.adapter_sources) if plan.origin is Origin.OPTIONS else []

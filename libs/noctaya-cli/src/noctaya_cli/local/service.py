@@ -21,7 +21,8 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
 from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
 from noctaya_core.scaling.override import Override
 
-from noctaya_cli.local.events import EventKind, EventLog, note_event
+from noctaya_cli.local.events import EventKind, EventLog
+from noctaya_cli.local.examiner import Examiner
 from noctaya_cli.local.file_watch import FileWatch
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.gateway_files import GatewayFiles, asleep_notice, prewarm_notice, refusal
@@ -38,17 +39,16 @@ from noctaya_cli.local.replicas.replica import ReplicaHost, ReplicaPhase
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.scaling.claim import Claim
-from noctaya_cli.local.scaling.keda import Keda, Scaler, scaler_client
+from noctaya_cli.local.scaling.keda import Keda, scaler_client
 from noctaya_cli.local.scaling.overrides import OverrideClock, Stopper
 from noctaya_cli.local.scaling.preload import Preloadable
 from noctaya_cli.local.scaling.rotation import Rotation
-from noctaya_cli.local.sentences import describe_keep
+from noctaya_cli.local.sentences import describe_keep, remarks_on
 from noctaya_cli.local.status import Phase, ServiceStatus, classify_phase, prewarm_phase
 from noctaya_cli.local.supervision import Holds, Supervision
 from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.local.trouble import FailureWatch, Trouble
 from noctaya_cli.local.usage import UsageRecorder
-from noctaya_cli.text.notes import DRY_RUN_ONLY
 
 LONGEST_REST: Final = 600.0
 """Seconds after which a service that rests looks again, since what is known of its memory may expire."""
@@ -172,6 +172,9 @@ class LocalService:
             rotation.join(self._claim)
         self._gauge = memory.follow(self._claim, lambda: self.plan) if memory and self._claim else None
         self._scale = self.replicas.scale if self._claim is None else self._claim.scale
+        self._examiner = Examiner(
+            lambda: self.plan, self.replicas, self._files, machine=machine, events=events, gauge=self._gauge
+        )
 
     @property
     def logs(self) -> dict[str, Path]:
@@ -205,11 +208,8 @@ class LocalService:
         self._opened = self._routed = True
         plan = self.plan
         self._emit(EventKind.SERVICE_STARTED, url=self.url, runtime=plan.runtime, model=plan.model)
-        notes = (each for each in plan.notes if each.code != DRY_RUN_ONLY)
-        for kind, text in map(note_event, notes):
+        for kind, text in remarks_on(plan):
             self._emit(kind, text=text)
-        if plan.warning:
-            self._emit(EventKind.WARNING, text=plan.warning)
         self._override_changed(None)
 
     def can_update(self, plan: ServicePlan) -> bool:
@@ -230,6 +230,7 @@ class LocalService:
         """Follow a plan. Unless `can_update` holds, its replicas are replaced one after the other."""
         if not self.can_update(plan):
             self.forget_failures()
+            self._examiner.forget_revision()
             for replica in self.replicas.replicas:
                 replica.is_outdated = not replica.runs(plan.container)
             if self._claim is not None:
@@ -242,7 +243,7 @@ class LocalService:
         self.replicas.update(plan.container)
         self._scaling.update(plan.scaling)
         if self._keda is not None:
-            self._keda.scaler = self._scaler()
+            self._keda.scaler = scaler_client(self._gateway.scaler, plan)
         if self._supervision is not None and plan.standby is not None:
             self._supervision.plan = plan.standby
         self._clock.update(plan.schedules)
@@ -262,8 +263,7 @@ class LocalService:
     def set_probe(self, notice: ProbeNotice) -> None:
         """Pass a notice to the gateway. No outdated replica stops while a successor is being proved."""
         self._awaits_proof = notice.mode is Mode.PROVE and bool(notice.replicas)
-        if self.plan.rolls_back:
-            self._files.probe(notice)
+        self._files.probe(notice)
 
     def set_prewarm(self, prewarm: PrewarmStatus | None) -> None:
         """Take the state of the download. No replica starts until it is complete."""
@@ -276,7 +276,8 @@ class LocalService:
 
     async def run(self) -> None:
         """Scale and watch until cancelled."""
-        keda = Keda(self._scaler(), scaling=self._scaling, scale=self._scale, emit=self._keda_event)
+        scaler = scaler_client(self._gateway.scaler, self.plan)
+        keda = Keda(scaler, scaling=self._scaling, scale=self._scale, emit=self._keda_event)
         self._keda = keda
         async with asyncio.TaskGroup() as group:
             group.create_task(keda.listen(), name=f"{self.plan.name} keda")
@@ -284,12 +285,6 @@ class LocalService:
                 if self._is_unused:
                     await self._look()
                 await (self._rest() if self._may_rest else self._work(keda))
-
-    def _scaler(self) -> Scaler:
-        plan = self.plan
-        return scaler_client(
-            self._gateway.scaler, name=plan.name, namespace=plan.namespace, policy=plan.scaling
-        )
 
     def wake(self) -> None:
         """End its rest, because something may have changed."""
@@ -394,6 +389,7 @@ class LocalService:
             former=self._timelines.former(name),
             events=self._timelines.events(name),
             update=self._update,
+            repair=self._examiner.repair,
             usage=self._usage.manifest(name),
         )
 
@@ -585,7 +581,8 @@ class LocalService:
         await self._watch.look()
         if (stats := self._watch.stats) is not None:
             self._usage.read_busy(self.plan.name, stats.busy_seconds)
-            self.replicas.judge(stats, now=datetime.now(UTC).timestamp())
+            if self._examiner.look(stats) and not (self._drains() or self._gateway.stopping):
+                self._scale(self._scaling.replicas)
         for log in self.logs.values():
             await asyncio.to_thread(bound_size, log)
         await self._listeners.look(self.replicas.replicas)

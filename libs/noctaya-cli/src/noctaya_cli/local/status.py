@@ -61,7 +61,9 @@ __all__ = [
     "variant_fields",
 ]
 
-_WARNINGS = frozenset({EventKind.WARNING, EventKind.REPLICA_EXITED, EventKind.REPLICA_UNREADY})
+_WARNINGS = frozenset(
+    {EventKind.WARNING, EventKind.REPLICA_EXITED, EventKind.REPLICA_UNREADY, EventKind.ENGINE_REPLACED}
+)
 _RESIDENT_PHASES: dict[str, Phase] = {
     SupervisorState.AWAKE: Phase.READY,
     SupervisorState.DRAINING: Phase.READY,
@@ -130,6 +132,8 @@ class ServiceStatus:
     usage: Mapping[str, Any] | None = None
     """`status.usage` as JSON."""
     update: UpdateStatus | None = None
+    repair: Mapping[str, Any] | None = None
+    """`status.repair` as JSON."""
     variants: VariantFields = field(default_factory=VariantFields)
     routed: bool = True
     """False until the gateway has read the service's document."""
@@ -155,6 +159,7 @@ class ServiceStatus:
             demand=listed.demand if listed else None,
             pending=listed.pending if listed else None,
             held=listed.held if listed else None,
+            has_open_replica=listed.ready_endpoints > 0 if listed else None,
             line=Line.of(listed) if listed else Line(),
             unreadable_keys=listed.problem if listed else "",
             malformed_keys=listed is not None and listed.key_file_malformed,
@@ -275,6 +280,7 @@ def object_of(status: ServiceStatus) -> dict[str, Any]:
         and record_of(status.activation, failing=status.phase is Phase.DEGRADED),
         "recentActivations": [record_of(each) for each in status.former],
         "update": status.update and status.update.manifest(),
+        "repair": status.repair,
         "usage": status.usage,
         "variants": list(status.variants.status) or None,
     }

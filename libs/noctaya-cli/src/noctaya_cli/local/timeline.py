@@ -41,6 +41,7 @@ NOTABLE = frozenset(
         EventKind.REPLICA_READY,
         EventKind.REPLICA_UNREADY,
         EventKind.REPLICA_EXITED,
+        EventKind.ENGINE_REPLACED,
         EventKind.AWAITS_ACCELERATORS,
         EventKind.GIVES_ACCELERATORS,
         EventKind.AWAITS_DEVICE,

@@ -15,6 +15,8 @@ from noctaya_api.conditions import ObservationReason
 from noctaya_api.gateway_services import SILENT_AFTER, UNRESPONSIVE_AFTER, ListedService
 from noctaya_core.engine.errors import Cause, error_line, known_cause
 from noctaya_core.engine.families import FAMILIES
+from noctaya_core.examination import Standing
+from noctaya_core.replacement import UNANSWERED_AFTER, describe_case, reason_of
 
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.machine import failed_log, write_atomically
@@ -25,8 +27,6 @@ from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.views.remedies import REPLICA_FAILED, RUN_UNRESPONSIVE
 from noctaya_cli.views.waterfall import age
 
-UNANSWERED_AFTER: Final = 10 * SILENT_AFTER
-"""Seconds from which a request without output is shown: a long prompt or an unstreamed answer has none."""
 KEPT_BYTES = 1 << 20
 _KILLED: Final = frozenset({"killed by SIGKILL", "exit code 137"})
 
@@ -56,12 +56,17 @@ class Failure:
         return f"{self.replica}: {reason or self.reason}" + (f"; it said: {self.said}" if self.said else "")
 
 
-def record_failure(replica: Replica, reason: str, *, keep_in: Path) -> Failure:
-    """The failure of a replica's last process, whose output replaces the file `keep_in`."""
+def keep_output(replica: Replica, file: Path) -> str:
+    """Return the output of a replica's last process, and replace `file` with it."""
     output = read_end(replica.log, start=replica.log_start, limit=KEPT_BYTES)
     with contextlib.suppress(OSError):  # a full disk loses the copy, and the error line is still shown
-        write_atomically(keep_in, f"{replica.name}\n{output}")
-    said = error_line(output)
+        write_atomically(file, f"{replica.name}\n{output}")
+    return output
+
+
+def record_failure(replica: Replica, reason: str, *, keep_in: Path) -> Failure:
+    """The failure of a replica's last process, whose output replaces the file `keep_in`."""
+    said = error_line(keep_output(replica, keep_in))
     return Failure(
         replica=replica.name,
         reason=reason,
@@ -121,6 +126,7 @@ class Trouble:
         """Whether running answers have come to a halt."""
         return self.reason in {
             ObservationReason.ENGINE_UNRESPONSIVE,
+            ObservationReason.ENGINE_SILENT,
             ObservationReason.STREAM_SILENT,
             RUN_UNRESPONSIVE,
         }
@@ -180,9 +186,9 @@ def find_trouble(
     for replica in replicas:
         if why := replica.unresponsive or _unanswered_probes(replica, stats):
             return Trouble(ObservationReason.ENGINE_UNRESPONSIVE, f"{replica.name} does not answer: {why}")
-    if silence := _silence(stats):
-        return Trouble(ObservationReason.STREAM_SILENT, silence)
     live = [replica for replica in replicas if not replica.stopping]
+    if trouble := _failed_test_request(live) or _silence(stats):
+        return trouble
     if ready := [replica for replica in live if replica.phase is ReplicaPhase.READY]:
         return _server_errors(ready, stats)
     how = "" if failure is None else f"{failure.replica}: {failure.reason}"
@@ -214,12 +220,23 @@ def _server_errors(ready: Sequence[Replica], stats: ListedService | None) -> Tro
     return None
 
 
-def _silence(stats: ListedService | None) -> str:
+def _failed_test_request(live: Sequence[Replica]) -> Trouble | None:
+    for replica in live:
+        if (case := replica.case) is not None and case.standing is not Standing.ASKED:
+            service = replica.name.rpartition("-")[0]
+            remedy = f"the run leaves it alone, and `noctaya stop {service} --now --local` ends it"
+            return Trouble(reason_of(case), describe_case(case, replica.name, remedy=remedy))
+    return None
+
+
+def _silence(stats: ListedService | None) -> Trouble | None:
     if stats is None:
-        return ""
+        return None
     if stats.silent_seconds >= SILENT_AFTER:
-        return f"a running answer has had no output for {age(stats.silent_seconds)}"
+        message = f"a running answer has had no output for {age(stats.silent_seconds)}"
+        return Trouble(ObservationReason.STREAM_SILENT, message)
     quiet = stats.progress_seconds is None or stats.progress_seconds >= SILENT_AFTER
     if quiet and stats.unanswered_seconds >= UNANSWERED_AFTER:
-        return f"a request has waited {age(stats.unanswered_seconds)} for its answer to begin"
-    return ""
+        message = f"a request has waited {age(stats.unanswered_seconds)} for its answer to begin"
+        return Trouble(ObservationReason.ENGINE_SILENT, message)
+    return None

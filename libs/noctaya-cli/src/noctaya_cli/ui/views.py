@@ -73,6 +73,7 @@ def service(control: Control, name: str) -> dict[str, Any]:
     return {
         **explain.json_of(found),
         "facts": explain.facts_of(found),
+        "oldLog": [plain(line) for line in view.repair.old_log] if view.repair else [],
         "variants": [
             each.json | {"source": each.source, "trouble": each.trouble}
             for each in worst_first(view.variants)
@@ -131,7 +132,7 @@ def _note(view: ServiceView, now: datetime) -> str:
         return "; ".join(notes)
     if (kept := view.kept(now)) != "-":
         return f"kept {kept}"
-    if view.fallback and view.state is not State.AWAKE:
+    if view.uses_fallback:
         return f"requests go to its fallback {view.fallback}"
     if (sleep := next_sleep(view, now)) is None or sleep.at == math.inf or sleep.is_never:
         return ""

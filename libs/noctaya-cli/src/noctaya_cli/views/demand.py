@@ -88,6 +88,8 @@ class GatewayNumbers:
     """Why a gateway can't use the service's fallback; empty if it can."""
     fallback_failure: str = ""
     """Why that fallback gives a gateway no answer; empty after a success."""
+    has_open_replica: bool | None = None
+    """Whether a gateway sends new requests to a replica; None if it has not said."""
     line: Line = Line()
 
     @classmethod
@@ -104,6 +106,7 @@ class GatewayNumbers:
             remote_failure=listed.remote.failure if listed.remote else "",
             fallback_problem=listed.fallback_problem,
             fallback_failure=listed.fallback_failure,
+            has_open_replica=listed.ready_endpoints > 0,
             line=Line.of(listed),
         )
 
@@ -150,6 +153,7 @@ class GatewayNumbers:
             remote_failure=self.remote_failure or other.remote_failure,
             fallback_problem=self.fallback_problem or other.fallback_problem,
             fallback_failure=self.fallback_failure or other.fallback_failure,
+            has_open_replica=self.has_open_replica or other.has_open_replica,
             line=self.line + other.line,
         )
 

@@ -107,6 +107,10 @@ def draw_explanation(found: Explanation, *, width: int) -> Iterator[str]:
         yield "  the operator has not applied its latest spec yet"
     yield ""
     yield from _problems(found, width=width)
+    if service.repair and service.repair.old_log:
+        yield from ("", "The end of the replaced engine's log:")
+        for line in service.repair.old_log:
+            yield from folded(line, width=width, first="  ", rest="    ")
     if service.variants:
         yield from ("", "Variants:", *draw_variants(service.variants, width=width))
     if (picture := found.picture) is not None:
@@ -160,6 +164,7 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "Turn": turn,
         "Stop": service.stopping,
         "Weights": _weights_line(service.prewarm) if service.prewarm else "",
+        "Replaced": service.repair.replacement(now) if service.repair else "",
         "Repair": _repair_line(service.repair, now) if service.repair else "",
     }
     return {label: text for label, text in facts.items() if text not in {"", "-"}}
@@ -296,6 +301,8 @@ def _weights_line(prewarm: Mapping[str, Any]) -> str:
 
 
 def _repair_line(repair: RepairView, now: datetime) -> str:
+    if repair.is_only_replacement:
+        return ""
     elapsed = _age_of(repair.since, now)
     when = f"for {elapsed} so far" if repair.is_going_on else f"{elapsed} ago"
     return f"{repair.message.removesuffix('.')} ({when})"
@@ -360,7 +367,10 @@ def _problems(found: Explanation, *, width: int) -> Iterator[str]:
         why = service.standby.get("message") or "a sleep failed"
         yield from folded(f"The engine was ended, because {why}.", width=width, first="", rest="")
     elif service.repairing and not (service.degraded or service.asleep):
-        yield "It is being repaired. The next start of its engine shows whether that has helped."
+        if service.repair and service.repair.is_only_replacement:
+            yield "Its engine was replaced, and no new one has answered yet."
+        else:
+            yield "It is being repaired. The next start of its engine shows whether that has helped."
     elif not service.obstacles:
         yield from folded(_verdict(found), width=width, first="", rest="")
     elif service.is_refused and service.activation and not found.target.local:
@@ -381,7 +391,7 @@ def _problems(found: Explanation, *, width: int) -> Iterator[str]:
     reasons = {each.reason for each in service.obstacles}
     if reasons and QUEUE_FULL not in reasons and (limit := found.limit) and limit.remedy:
         yield from folded(f"Besides, {limit.message}. {limit.remedy}", width=width, first="", rest="")
-    if service.working_fallback and service.state is not State.AWAKE and service.phase != DELETING:
+    if service.uses_fallback:
         meanwhile = f"Until {service.name} is awake, requests go to its fallback {service.fallback}."
         yield from folded(meanwhile, width=width, first="", rest="")
 

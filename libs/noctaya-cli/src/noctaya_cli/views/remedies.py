@@ -562,6 +562,11 @@ LOCAL_REMEDIES: Final[dict[str, Remedy]] = {
         "Read `noctaya logs SERVICE`. `endpoint.stallTimeout` ends such answers, and "
         "`noctaya stop SERVICE --now` ends them at once.",
     ),
+    ObservationReason.ENGINE_SILENT: Remedy(
+        REMEDIES[ObservationReason.ENGINE_SILENT].meaning,
+        "Read `noctaya logs SERVICE`. The run replaces a stuck engine, unless it is a `command` or its "
+        "manifest lacks `endpoint.stallTimeout`. `noctaya stop SERVICE --now` ends it at once.",
+    ),
     StepReason.PREWARM_FAILED: Remedy(
         "The download failed, so the model can't start.",
         "Fix the cause in the message, such as a missing HF_TOKEN or a full disk. A download resumes where "

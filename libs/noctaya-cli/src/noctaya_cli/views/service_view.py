@@ -293,7 +293,8 @@ class ServiceView:
         turn = turn_text(self.turn, now) if self.turn else self.delay
         if node := self.node_text:
             turn = node if self.awaits_node or self.ready else ""  # otherwise the cause is a problem
-        return list(filter(None, (self.repairing, self.stopping, standby, self._shortfall, turn)))
+        repair = self.repair.note(now) if self.repair else ""
+        return list(filter(None, (repair, self.stopping, standby, self._shortfall, turn)))
 
     @property
     def _shortfall(self) -> str:
@@ -327,6 +328,15 @@ class ServiceView:
     def working_fallback(self) -> str:
         """Its fallback, unless that is known to fail."""
         return "" if self.numbers and self.numbers.fallback_failure else self.fallback
+
+    @property
+    def uses_fallback(self) -> bool:
+        """Whether new requests go to its fallback. An engine that fails gets them until it is closed."""
+        if not self.working_fallback or self.state is State.AWAKE or self.phase == DELETING:
+            return False
+        if self.state is State.FAILED and self.ready:
+            return self.numbers is not None and self.numbers.has_open_replica is False
+        return True
 
     @property
     def paused(self) -> bool:

@@ -41,6 +41,7 @@ RECENT = 6
 PRINTED = {
     EventKind.NOTE: "dim",
     EventKind.WARNING: "bold yellow",
+    EventKind.ENGINE_REPLACED: "bold yellow",
     EventKind.RELOADED: "",
     EventKind.PRELOADED: "",
     EventKind.EDIT_REFUSED: "red",

@@ -113,7 +113,7 @@ class Gauge:
         if standby is not None and standby.failed_wakes > (before.failed_wakes if before else 0):
             # The supervisor has begun a full start, which would find no more memory than the wake.
             for replica in self.claim.replicas.live if standby.state not in _AT_REST else ():
-                self._retries(replica, "")
+                self.retry_with_more_room(replica)
         if (now := (self._plan(), self.engines)) != self._looked_at:
             was_running, self._looked_at = any(self._looked_at[1:]), now
             self._load()
@@ -125,9 +125,9 @@ class Gauge:
         """Follow a replica's event; True for an exit that is retried, and so is no failure."""
         if kind is EventKind.REPLICA_READY:
             self.look(self._standby)
-        return kind is EventKind.REPLICA_EXITED and self._retries(replica, replica.reason)
+        return kind is EventKind.REPLICA_EXITED and self.retry_with_more_room(replica, replica.reason)
 
-    def _retries(self, replica: Replica, ending: str) -> bool:
+    def retry_with_more_room(self, replica: Replica, ending: str = "") -> bool:
         """Whether a failed replica ran out of memory beside others. If so, it is replaced by one alone."""
         size = self.claim.need.size
         if size is None or replica.stopping or replica.is_outdated:

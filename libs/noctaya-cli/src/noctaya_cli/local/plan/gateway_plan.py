@@ -249,9 +249,8 @@ def service_settings(service: ServicePlan, directory: Path) -> dict[str, str]:
         names.ENV_HEARTBEAT_INTERVAL: format_duration(endpoint.heartbeat_interval),
         names.ENV_ACTIVATION_FAILURE_FILE: str(failure_file(directory, service.name)),
         names.ENV_PREWARMING_FILE: str(notice_file(directory, service.name)),
+        names.ENV_RUNNING_REPLICAS_FILE: str(running_file(directory, service.name)),
     }
-    if service.rolls_back:
-        settings[names.ENV_RUNNING_REPLICAS_FILE] = str(running_file(directory, service.name))
     if endpoint.api_key_file is not None:
         settings[names.ENV_CLIENT_API_KEY_FILE] = str(endpoint.api_key_file)
     if endpoint.engine_key_file is not None:

@@ -307,6 +307,11 @@ class ServicePlan:
         return f"{self.model} (adapters of {self.name})"
 
     @property
+    def is_command(self) -> bool:
+        """Whether its engine is a `command` of the models file."""
+        return self.family == Family.CUSTOM and self.origin is Origin.MODELS_FILE
+
+    @property
     def fallback(self) -> str:
         """The name of the model that answers while this service can't; empty if there is none."""
         return self.endpoint.optional.get(names.ENV_FALLBACK, "")

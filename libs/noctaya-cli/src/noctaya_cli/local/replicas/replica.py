@@ -20,6 +20,7 @@ from typing import Protocol
 
 from noctaya_api.gateway_services import UNRESPONSIVE_AFTER
 from noctaya_api.messages.prompt_cache import SAVE_SECONDS
+from noctaya_core.examination import Case
 
 from noctaya_cli.devices.host import oom_kills
 from noctaya_cli.local.events import EventKind
@@ -33,6 +34,8 @@ from noctaya_cli.local.replicas.probing import Attempt, ProbeLoop, load_model
 
 LEAST_GRACE = 2.0
 """Seconds a process gets after SIGTERM even when the drain used up the whole grace, as in the kubelet."""
+BROKEN_GRACE = 10.0
+"""The most seconds after SIGTERM for an engine that has stopped answering. A stuck one ignores the signal."""
 KILL_ALLOWANCE = 30.0
 """Seconds after SIGKILL by which a process is expected to be gone; freeing a model's memory takes a while."""
 HOLD_INTERVAL = 0.05
@@ -131,6 +134,10 @@ class Replica:
         """The line in which its process says that it serves from the CPU in place of its accelerators."""
         self.is_outdated = False
         """Whether an edit has changed the engine since this replica was made."""
+        self.case: Case | None = None
+        """Set while its running process fails the gateway's test request."""
+        self.is_broken = False
+        """Whether it was closed for that and has no requests, so that a stop has nothing to wait for."""
         self.has_hold = plan.hold is not None
         self._engine_since: float | None = None
         self._gated = gated
@@ -246,6 +253,8 @@ class Replica:
     def _begin_stop(self) -> None:
         if self.phase is ReplicaPhase.STARTING:
             self._admitted.set()
+        if self.is_broken and self._saver is not None:
+            self._saver.forget(self.port)  # a save could hang, or store a damaged conversation
         self._stop.set()
         saving = SAVE_SECONDS if self._saver else 0.0
         self.gone_by = asyncio.get_running_loop().time() + self._grace + saving + KILL_ALLOWANCE
@@ -317,6 +326,8 @@ class Replica:
         finally:
             self.pid, self._freeze, self.hold_reason = None, None, ""
             self.cpu_line = ""
+            self.case = None
+            self.is_broken = False
             self._changed()
         return reason, 0.0 if self._engine_since is None else clock() - self._engine_since
 
@@ -401,6 +412,9 @@ class Replica:
         clock = asyncio.get_running_loop().time
         deadline = clock() + self._grace
         probing.cancel()
+        if self.is_broken:
+            await self._end(child, ended, grace=min(BROKEN_GRACE, self._plan.grace))
+            return
         if (self.was_ready or self._drain_asked) and self._drain > 0:
             self._become(ReplicaPhase.DRAINING)
             self._emit(EventKind.REPLICA_DRAINING, seconds=self._drain)

@@ -138,10 +138,10 @@ class ReplicaSet:
         for replica in replicas:
             replica.stop(drain=0)
 
-    def judge(self, stats: ListedService, *, now: float) -> None:
-        """Note what the replicas answer, and stop a replica that keeps failing while another works.
+    def judge(self, stats: ListedService, *, now: float) -> Replica | None:
+        """Note what the replicas answer, and return one to replace because it fails while another works.
 
-        The next `scale` replaces that replica. `now` is Unix time.
+        `now` is Unix time.
         """
         self._listed = stats.replicas
         at = {replica.address: replica for replica in self.live}
@@ -149,9 +149,8 @@ class ReplicaSet:
         overdue = [at[address] for address in stats.replicas_to_replace(now) if address in at]
         # The last replacement must be over first.
         if overdue and len(self._failing) < self.ready == len(self._running):
-            text = f"replacing engine {overdue[0].name}, which has answered only with errors for a minute"
-            self._host.emit(EventKind.NOTE, overdue[0].name, {"text": text})
-            overdue[0].stop(drain=self._drain_timeout())
+            return overdue[0]
+        return None
 
     def stop_all(self, *, drain: float) -> None:
         """Stop the live replicas. Their running answers get `drain` seconds, whatever the plan says."""
@@ -193,7 +192,7 @@ class ReplicaSet:
         return loss_of(
             [entry for entry in self._listed if entry.address == replica.address],
             is_ready=replica.phase is ReplicaPhase.READY,
-            is_failing=replica in self._failing,
+            is_failing=replica.is_broken or replica in self._failing,
         )
 
     async def _gone(self) -> None:
@@ -212,7 +211,10 @@ class ReplicaSet:
             environment = {**environment, **variables}
         if not self._plan.names_cards:
             host = replace(host, environment=environment)
-        plan, predecessors, name = self._plan, [], f"{self._service}-{self._born}"
+        plan = self._plan
+        name = f"{self._service}-{self._born}"
+        # The successor of a broken engine needs its memory.
+        predecessors = [task for each, task in self._running.items() if each.is_broken and each.stopping]
         if self._supervise is not None:
             plan = self._supervise(plan, port=port, devices=taken, environment=environment)
             predecessors = [*self._running.values()]

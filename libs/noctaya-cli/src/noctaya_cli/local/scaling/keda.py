@@ -15,7 +15,8 @@ from noctaya_api.names import SCALER_METADATA_METRIC_NAME, SCALER_METADATA_TARGE
 from noctaya_service.externalscaler.client import ExternalScalerClient
 
 from noctaya_cli.local.events import EventKind
-from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
+from noctaya_cli.local.plan.scaling_policy import Scaling
+from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.backoff import ReconnectBackoff
 
 POLLING_INTERVAL = 5.0
@@ -35,16 +36,14 @@ class Scaler(Protocol):
         """The demand; raises grpc.aio.AioRpcError."""
 
 
-def scaler_client(
-    connection: ExternalScalerClient, *, name: str, namespace: str, policy: ScalingPolicy
-) -> ExternalScalerClient:
+def scaler_client(connection: ExternalScalerClient, plan: ServicePlan) -> ExternalScalerClient:
     """Make a client with the trigger that the operator writes into a service's ScaledObject."""
     trigger = {
         SCALER_METADATA_METRIC_NAME: SCALER_METRIC,
-        SCALER_METADATA_TARGET_VALUE: str(policy.target),
-        **policy.scale_out.metadata(),
+        SCALER_METADATA_TARGET_VALUE: str(plan.scaling.target),
+        **plan.scaling.scale_out.metadata(),
     }
-    return connection.for_object(metadata=trigger, name=name, namespace=namespace)
+    return connection.for_object(metadata=trigger, name=plan.name, namespace=plan.namespace)
 
 
 class Keda:

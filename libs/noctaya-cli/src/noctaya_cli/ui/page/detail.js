@@ -6,13 +6,15 @@ import { clock, percent } from "./format.js";
 /** Text whose `commands` are set as code. */
 export const withCode = (text) => text.split("`").map((part, index) => (index % 2 ? h("code", part) : part));
 
-export function explanation({ problems, facts, replicaLimit, start, remarks, remote, variants }) {
+export function explanation({ problems, facts, oldLog, replicaLimit, start, remarks, remote, variants }) {
   return [
     h("div", problems.map((problem) => h("div.problem",
       h("strong", problem.reason), h("p", problem.message),
       problem.remedy && h("p.quiet", withCode(problem.remedy))))),
     h("dl.facts", Object.entries(facts).map(([name, text]) =>
       h("div", { key: name }, h("dt", name), h("dd", ["Turn", "Schedule"].includes(name) ? withCode(text) : text)))),
+    h("div", oldLog.length > 0 && h("div", h("h3", "The end of the replaced engine's log"),
+      h("pre", { id: "old-log", tabindex: 0 }, oldLog.join("\n")))),
     h("div", replicaLimit?.remedy && h("p.quiet", withCode(replicaLimit.remedy))),
     h("div", variants.length > 0 && variantTable(variants)),
     !remote && h("div", { id: "start" }, h("h3", "Last start"),

@@ -1,0 +1,84 @@
+"""Real engines that pass their health checks and stop answering come back without a person."""
+
+from contextlib import closing, suppress
+from pathlib import Path
+
+import httpx
+import psutil
+import pytest
+from noctaya_engine_contract.families import VLLM
+from noctaya_engine_contract.going_bad import FALLBACK, MODEL, PATIENCE, faulty_run
+from noctaya_engine_contract.one_command import QUESTION, ask
+from noctaya_engine_contract.run import Run
+from noctaya_kit import until
+from noctaya_small_models.catalogue import MAIN
+
+pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
+
+
+def test_a_llama_server_that_gives_only_errors_is_replaced(tmp_path: Path) -> None:
+    with faulty_run(tmp_path) as run:
+        run.faults.fail()
+        run.ask_until(MODEL, every=0.5)
+        assert [each["reason"] for each in run.events("engine_replaced")] == ["RequestsFailing"]
+        page = run.wait_for_output("because it answered a test request with status 500", "explain", MODEL)
+        assert "Compute error" in page
+        run.wait_for_output("Compute error", "logs", MODEL, "--failed")
+
+
+@pytest.mark.release
+def test_the_fallback_answers_until_a_stuck_llama_server_is_replaced(tmp_path: Path) -> None:
+    with faulty_run(tmp_path, stall_seconds=40, has_fallback=True) as run:
+        stuck = psutil.Process(run.events("process_started")[0]["pid"])
+        run.faults.hang()
+        run.ask_until(FALLBACK, every=1)
+        assert "requests go to its fallback" in run.wait_for_output("EngineSilent", "explain", MODEL)
+        run.ask_until(MODEL, every=2)
+        assert [each["reason"] for each in run.events("engine_replaced")] == ["EngineSilent"]
+        assert not stuck.is_running()
+
+
+@pytest.mark.release
+def test_a_llama_server_that_is_too_slow_for_its_clients_is_left_alone(tmp_path: Path) -> None:
+    def is_closed() -> bool:
+        assert not run.who_answers()
+        return any("gets no new requests" in each["reason"] for each in run.events("phase"))
+
+    with faulty_run(tmp_path) as run:
+        run.faults.slow_down(70)  # the first test request waits for a minute
+        until(is_closed, within=400)
+        until(lambda: run.events("phase")[-1]["phase"] == "Ready", within=400, every=1)
+        run.faults.heal()
+        assert "Paris" in ask(run.client, MODEL)
+        assert len(run.events("process_started")) == 1
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("has_liveness", [True, False])
+def test_a_vllm_with_a_suspended_core_is_replaced(tmp_path: Path, has_liveness: bool) -> None:
+    """With any liveness probe, the run sees the suspension. Without one, only the test request shows it."""
+    body = {"model": MAIN, "messages": QUESTION, "max_tokens": 1}
+
+    def is_replaced() -> bool:
+        with suppress(httpx.TimeoutException):
+            run.http.post("/v1/chat/completions", json=body, timeout=PATIENCE)
+        return not core.is_running()
+
+    with closing(Run(VLLM, tmp_path, stub_neighbour=True)) as run:
+        runtime, service, *_ = run.manifests
+        service["spec"]["endpoint"]["stallTimeout"] = "20s"
+        health = runtime["spec"]["health"]
+        health["liveness"]["httpGet"]["path"] = "/health"
+        if not has_liveness:
+            del health["liveness"]
+        run.start()
+        assert "choices" in run.http.post("/v1/chat/completions", json=body).json()
+
+        processes = psutil.Process(run.engine_pid(MAIN)).children(recursive=True)
+        (core,) = (each for each in processes if "EngineCor" in each.name())
+        core.suspend()
+        assert run.http.get(f"{run.engine_url(MAIN)}/health").is_success
+        until(is_replaced, within=400)
+        assert "choices" in run.http.post("/v1/chat/completions", json=body).json()
+        assert len(run.events("process_started", MAIN)) == 2
+        assert has_liveness or run.events("engine_replaced", MAIN)
