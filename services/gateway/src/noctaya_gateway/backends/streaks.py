@@ -13,6 +13,8 @@ LONGEST_REST: Final = 10.0
 """The seconds after an error in which other replicas come first. They double with each trial that fails."""
 STALE_AFTER: Final = 300
 """Seconds. A success may never come to this gateway: the clients have left, or use another one."""
+_COMPARED_ERRORS: Final = AVOIDED_AFTER - 1
+"""The first error of a streak comes before any comparison."""
 _MOST_CLIENTS: Final = 64
 
 Replica = TypeVar("Replica")
@@ -32,11 +34,13 @@ class ErrorStreak:
     """Who got the errors."""
     others: dict[Hashable, bool] = field(default_factory=dict)
     """For each other replica that these clients have reached since, whether it has always answered them."""
+    compared: int = 0
+    """The errors since another replica began to answer them. Earlier ones may be from a bad request."""
 
     @property
     def answered_elsewhere(self) -> bool:
         """Whether another replica shows that the clients' requests are not the cause."""
-        return any(self.others.values())
+        return self.compared >= _COMPARED_ERRORS and any(self.others.values())
 
     def rest(self, now: float) -> None:
         """Begin the pause before the next trial."""
@@ -60,6 +64,8 @@ class Streaks(Generic[Replica]):
         streak = self.open.setdefault(replica, ErrorStreak(now, now))
         streak.last = now
         streak.count += 1
+        if any(streak.others.values()):
+            streak.compared += 1
         streak.status = status
         streak.rest(now)
         if len(streak.clients) < _MOST_CLIENTS:
