@@ -125,3 +125,15 @@ def test_an_adapter_is_added_retrained_broken_and_removed_without_a_restart(tmp_
         for name in ("poems", "sql", BASE):  # no engine has loaded the first so far
             assert judge.who_answers(name) == name
         assert len(run.events("replica_starting")) == 2
+
+        proven = run.variants()["poems"]["digest"]
+        train(tmp_path / "poems", base, SEEDS["retrained"])
+        (digest,) = until(lambda: {run.variants()["poems"]["digest"]} - {proven}, every=1, within=120)
+        # The flaw comes after the check, so that no better check can take it from this test.
+        (copy,) = tmp_path.rglob(f"poems-{digest}/adapter_model.safetensors")
+        copy.write_bytes(copy.read_bytes().replace(b".v_proj.", b".x_proj."))
+        assert judge.who_answers("poems") == "poems"
+        until(lambda: run.variants()["poems"]["state"] == "failed", every=1, within=120)
+        status = run.variants()["poems"]
+        assert (status["digest"], "could not be loaded" in status["message"]) == (proven, True)
+        assert judge.who_answers("poems") == "poems"

@@ -29,6 +29,7 @@ from world.programs.adapters import adapters
 async def test_an_engine_that_names_its_folders_keeps_no_others() -> None:
     async with serving("llamacpp") as world:
         await edit(world, sql=world.outside.retrain(SQL.source))
+        assert (await world.ask(model="sql")).ok
         await world.settle(300)
         assert world.replicas()
         assert world.update()["state"] == "Verified"

@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from typing import Any
 
 import pytest
-from noctaya_operator.kube.objects import Object
+from noctaya_api import names
+from noctaya_operator.kube.objects import Object, annotations_of
 from world import Adapter, Node, Weights, World, simulated
 from world.combinations import cases
 from world.files import File
@@ -44,15 +46,21 @@ def variants(**adapters: Adapter) -> list[Object]:
 
 @asynccontextmanager
 async def serving(
-    engine: str = "vllm", cache: str = "local", gateway: str = "own", *, gpus: int = 1, **spec: Any
+    engine: str = "vllm",
+    cache: str = "local",
+    gateway: str = "own",
+    *,
+    gpus: int = 1,
+    gateways: int = 1,
+    **spec: Any,
 ) -> AsyncIterator[World]:
     """A model with the adapter `sql`, which was the first name to be asked."""
-    async with World([Node("gpu-1", gpus)], busy=True) as world:
+    async with World([Node("gpu-1", gpus)], busy=True, gateways=gateways) as world:
         world.put_claim("models", {"model": "hf://org/model"})
         world.outside.sources["hf://org/model"] = Weights(download_seconds=5)
         await world.change_runtime(family=engine, container=ENGINES[engine])
         if GATEWAYS[gateway]:
-            await world.create_gateway()
+            await world.create_gateway(replicas=gateways)
         usual = {"updatePolicy": "Rollback", "scaling": {"scaleDownStabilization": "20m"}} | CACHES[cache]
         await world.create(labels=GATEWAYS[gateway], variants=variants(sql=SQL), **usual | spec)
         await world.settle(20)
@@ -112,6 +120,80 @@ async def test_an_adapter_is_added_retrained_broken_and_removed(engine: str, gat
 
         await sleep(world)
         assert_nothing_is_spare(world)
+
+
+@cases("gateway, gateways", [*GATEWAYS], ["1", "2"], usual=["own 2", "LLMGateway 1"])
+@simulated
+async def test_the_last_version_that_answered_stands_in_for_a_refused_one(
+    gateway: str, gateways: str
+) -> None:
+    async with serving(gateway=gateway, gateways=int(gateways)) as world:
+        proven = world.variants()["sql"]["digest"]
+        await sleep(world)
+        await edit(world, sql=world.outside.retrain(SQL.source))
+        await edit(world, sql=world.outside.retrain(SQL.source, is_refused=True))
+        await sleep(world)
+        assert len(world.cache().adapters()) == 2
+
+        await assert_answers(world, sql=SQL)
+        await world.settle(20)
+        failed = world.variants()["sql"]
+        assert (failed["state"], failed["digest"]) == ("Failed", proven)
+        assert "'sql' was found but could not be loaded" in failed["message"]
+
+        await sleep(world)
+        await world.restart()
+        await world.settle(60)
+        assert world.variants()["sql"] == failed
+
+        mended = world.outside.retrain(SQL.source)
+        await edit(world, sql=mended)
+        await assert_answers(world, sql=mended)
+        await sleep(world)
+        assert_nothing_is_spare(world)
+
+
+@simulated
+async def test_replicas_with_their_own_copies_go_back_to_the_version_that_answered() -> None:
+    async with serving(cache="none") as world:
+        await edit(world, sql=world.outside.retrain(SQL.source, is_refused=True))
+        assert "could not be loaded" in (await world.ask(model="sql")).text
+        await world.settle(10)
+
+        await assert_answers(world, sql=SQL)
+        assert states(world) == {"sql": "Failed"}
+
+
+@cases("change", ["version", "engine"], usual=["engine"])
+@simulated
+async def test_a_refused_adapter_gets_another_try(change: str) -> None:
+    async with serving() as world:
+        law = world.outside.retrain(LAW.source, is_refused=True)
+        await edit(world, sql=SQL, law=law)
+        assert (await world.ask(model="law")).status == 503
+        await world.settle(20)
+        assert states(world) == {"sql": "Ready", "law": "Failed"}
+
+        if change == "version":
+            await edit(world, sql=SQL, law=replace(law, training=9))
+        else:
+            await world.change_runtime(container={"image": "example.com/engine:2"})
+            await world.settle(300)
+        assert states(world) == {"sql": "Ready", "law": "Ready"}
+
+
+@simulated
+async def test_the_first_variant_is_ready_once_no_gateway_lacks_it() -> None:
+    async with World([Node("gpu-1", 1)], busy=True) as world:
+        await world.create()
+        await world.settle(60)
+        await world.change(variants=[{"name": "fast", "defaults": {"seed": 1}}])
+        async with asyncio.timeout(HOUR):
+            while states(world) != {"fast": "Ready"}:
+                await world.settle(0.2)
+
+        (gateway,) = (pod for pod in world.state.pods.values() if names.LABEL_GATEWAY in pod.labels)
+        assert "fast" in annotations_of(gateway.stored)[names.ANNOTATION_VARIANTS]
 
 
 @cases("engine, cache", ["vllm", "llamacpp"], [*CACHES], usual=["vllm engine's", "llamacpp pvc"])

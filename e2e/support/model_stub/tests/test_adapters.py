@@ -49,6 +49,7 @@ def test_vllm_loads_folders_on_demand(monkeypatch: pytest.MonkeyPatch, tmp_path:
         write(tmp_path / "foreign", base_model_name_or_path="/other")
         write(tmp_path / "large", r=32)
         write(tmp_path / "dora", use_dora=True)
+        write(tmp_path / "pooler", "base_model.model.bert.pooler.dense.lora_A.weight")
         write(tmp_path / "misnamed", TENSOR.replace("layers", "blocks"))
         answers = {folder.name: ask(model=folder.name) for folder in tmp_path.iterdir()}
     assert answers == {
@@ -56,6 +57,7 @@ def test_vllm_loads_folders_on_demand(monkeypatch: pytest.MonkeyPatch, tmp_path:
         "foreign": 404,
         "large": 400,
         "dora": 400,
+        "pooler": 400,
         "misnamed": "/w",
     }
 

@@ -38,6 +38,7 @@ from noctaya_kit.simulation.stand_ins import StandIns, dates, standing_in, time_
 from .agent import Agent
 from .gateway import Gateway, ScalerClient
 from .programs import GIB, GPU_MEMORY, Build, LlamaServer, output_of
+from .vllm import Vllm
 
 _EPOCH = 4_102_444_800
 """Midnight, and later than the real time of any file."""
@@ -68,6 +69,7 @@ class Computer:
         self._world = Process(prompt=float("inf"))
         self._install("bin/nvidia-smi", Build.GOOD)
         self._install("bin/llama-server", Build.GOOD)
+        self._install("python/vllm", Build.GOOD)
         for build in Build:
             self._install(f"{build}/llama-server", build)
 
@@ -206,7 +208,8 @@ class Computer:
             child = Agent(pid, command)
             self.start(child.work())
         elif program := shutil.which(command[0], path=env["PATH"]):
-            child = LlamaServer(pid, [program, *command[1:]], env, log)
+            engine = Vllm if Path(program).name == "vllm" else LlamaServer
+            child = engine(pid, [program, *command[1:]], env, log)
             self.hardware.engines.append(child)
             self.start(child.load(self.hardware))
         else:

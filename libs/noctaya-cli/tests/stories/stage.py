@@ -239,7 +239,7 @@ class Stage:
 
     def label(self, source: str) -> str:
         """Of the weights that a path holds now; empty if they are incomplete."""
-        with suppress(FileNotFoundError), (self.computer.home / source).open("rb") as file:
+        with suppress(FileNotFoundError, IsADirectoryError), (self.computer.home / source).open("rb") as file:
             return label_of(file)
         return ""
 

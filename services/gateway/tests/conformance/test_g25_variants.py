@@ -283,6 +283,40 @@ async def test_g25_each_replica_of_a_rollout_gets_its_own_numbers(
     assert await numbers("b") == [{2}, {1}]
 
 
+async def test_g25_only_a_version_that_has_never_answered_gives_way(serve: Serve) -> None:
+    async def script(call: Call) -> None:
+        if (model := named_model(call)) in unloadable:
+            error = {"error": {"message": f"LoRA adapter '{model}' was found but could not be loaded."}}
+            call.reply(json.dumps(error).encode(), status=b"400 Bad Request")
+        else:
+            await answer(call)
+
+    async def verdicts() -> Any:
+        return (await rig.gateway.get_json("/noctaya/services"))["services"][0]["adapters"]
+
+    async def is_refused() -> bool:
+        return list((await verdicts())["refused"]) == ["sql-2"]
+
+    rig = serve()
+    variants = table("vllm", adapter("sql", "sql-2", "sql-1"), adapter("law", "law-2", "law-1"))
+    backend = await rig.add("base", variants=variants)
+    play_vllm(backend, "base")
+    backend.script = script
+    backend.documents[CHAT.decode()] = script
+    unloadable = {"sql-2"}
+    await rig.gateway.start()
+    await rig.set_healthy(base=True)
+
+    assert (await rig.gateway.ask(target=b"/api/chat", body=chat("law"))).status == 200
+    unloadable.add("law-2")
+    reply = await rig.gateway.ask(body=chat("law"))
+    assert (reply.status, b"'law' was found but" in reply.data) == (503, True)
+
+    assert (await rig.gateway.ask(body=chat("sql"))).status == 200
+    await eventually(is_refused)
+    assert (await verdicts())["answered"] == ["law-2", "sql-1"]
+
+
 async def test_g25_a_replica_of_another_engine_gets_no_adapters_request(
     serve: Serve, backends: Callable[..., FakeBackend]
 ) -> None:

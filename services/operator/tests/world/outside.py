@@ -67,6 +67,8 @@ class Adapter:
     """Of the bases that it fits."""
     is_broken: bool = False
     """Whether its tensors have wrong names, so that vLLM ignores them."""
+    is_refused: bool = False
+    """Whether vLLM can't load it, although it passes the check."""
     token: str = ""
 
     @property
@@ -142,11 +144,19 @@ class Outside:
         commit = hashlib.sha256(former.commit.encode()).hexdigest()[:40]
         self.sources[source] = replace(former, commit=commit, defect=defect)
 
-    def retrain(self, source: str, *, is_broken: bool = False, rank: int = 0) -> Adapter:
+    def retrain(
+        self, source: str, *, is_broken: bool = False, is_refused: bool = False, rank: int = 0
+    ) -> Adapter:
         versions = self.adapters[source]
         last = versions[-1]
         versions.append(
-            replace(last, training=last.training + 1, is_broken=is_broken, rank=rank or last.rank)
+            replace(
+                last,
+                training=last.training + 1,
+                is_broken=is_broken,
+                is_refused=is_refused,
+                rank=rank or last.rank,
+            )
         )
         return versions[-1]
 

@@ -76,6 +76,14 @@ async def read_body(
     return bytes(response.body)
 
 
+async def post(
+    probe: HttpProbe, address: Address, path: str, *, lines: Iterable[bytes], media: bytes, body: bytes
+) -> Response:
+    """Return the response, with any status and however long it takes. Raises Unreadable."""
+    lines = (*lines, b"Content-Type: " + media, b"Content-Length: %d" % len(body))
+    return await _ask(probe, address, path, probe.request_head("POST", path, lines) + body, is_slow=True)
+
+
 async def has_object(probe: HttpProbe, address: Address, path: str, lines: Iterable[bytes]) -> bool:
     """Whether `GET path` returns a document with the id that ends the path; some servers answer 200 to any
     path. The response is read only up to that id.

@@ -39,6 +39,7 @@ def note_end(balancer: Balancer, address: Address, transaction: Transaction, lin
         is_empty = 0 < lines <= _LINES_OF_AN_ERROR and not has_content(work.last_piece)
         if is_empty or not runs_model(target, b""):  # a translation may count tokens first
             return
+    _note_variant(transaction)
     balancer.answered_target = target
     balancer.note_output(address, work.client_id)
     if balancer.on_answer is not None:
@@ -52,6 +53,7 @@ def note_given_up(balancer: Balancer, address: Address, transaction: Transaction
     if status := error_status(work.last_piece):
         balancer.note_status(address, status, work.client_id)
     elif work.is_answered and has_content(work.last_piece):
+        _note_variant(transaction)
         balancer.note_output(address, work.client_id)
     elif transaction.body.whole and not transaction.answer.blocked:
         balancer.note_wait(address, work.began_at)
@@ -67,3 +69,8 @@ def note_progress(balancer: Balancer, address: Address, running: Iterable[Work |
             balancer.note_output(address, work.client_id)
             is_noted = True
         work.last_piece = b""
+
+
+def _note_variant(transaction: Transaction) -> None:
+    if transaction.choice is not None:
+        transaction.choice.has_output = True

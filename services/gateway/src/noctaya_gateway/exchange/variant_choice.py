@@ -111,10 +111,11 @@ def only_counts(path: bytes) -> bool:
     return not runs_model(path, b"") and inference_paths().lists(path)
 
 
-def missing_adapter(variant: Variant) -> VariantUnavailable:
+def missing_adapter(variant: Variant, choice: Choice | None = None) -> VariantUnavailable:
     """Return the error for a variant whose adapter no replica has."""
     message = "" if variant.adapter is None else variant.adapter.message.rstrip(".")
-    cause = message or "no ready replica has loaded it"
+    refusal = "" if choice is None else choice.refusal.rstrip(".")
+    cause = message or refusal or "no ready replica has loaded it"
     return VariantUnavailable(f"The adapter of {variant.name!r} can't answer: {cause}.")
 
 

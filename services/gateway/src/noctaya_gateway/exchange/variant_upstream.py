@@ -26,6 +26,7 @@ from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.variants import adapters
 from noctaya_gateway.variants.adapters import LLAMACPP, SGLANG, ListedAdapter
 from noctaya_gateway.variants.parameters import put
+from noctaya_gateway.variants.verdicts import refusal_words
 
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address
@@ -103,6 +104,8 @@ class VariantUpstream(Upstream):
             connection.close()
             self._look_elsewhere(connection.address)
             return
+        while chosen is not None and not chosen.is_in(self._folders[:1]):
+            self._folders = self._folders[1:]
         try:
             parts = [self._write_form() if self._choice.boundary else self._write(listed, chosen)]
         except GatewayError as error:
@@ -116,12 +119,15 @@ class VariantUpstream(Upstream):
             return connection.adapters is None
         return bool(self._folders) and not connection.engine
 
-    def _ask_for_list(self, connection: UpstreamConnection) -> None:
+    @property
+    def _keys(self) -> list[bytes]:
         passing = self._transaction.request.passing
-        keys = (line for line in passing if line.partition(b":")[0].lower() in CREDENTIAL_HEADERS)
+        return [line for line in passing if line.partition(b":")[0].lower() in CREDENTIAL_HEADERS]
+
+    def _ask_for_list(self, connection: UpstreamConnection) -> None:
         host = urlsplit(self._service.settings.backend_url).netloc.encode()
         path = b"/lora-adapters" if self._sets_scales else b"/v1/models"
-        lines = (b"GET %b HTTP/1.1" % path, b"Host: " + host, b"User-Agent: noctaya-gateway", *keys)
+        lines = (b"GET %b HTTP/1.1" % path, b"Host: " + host, b"User-Agent: noctaya-gateway", *self._keys)
         self._lists_left -= 1
         self._is_listing = True
         self.connection = connection
@@ -169,7 +175,7 @@ class VariantUpstream(Upstream):
         self.leave()
         if (work := self._transaction.work) is None:
             assert self._choice.variant is not None
-            self._owner.failed(missing_adapter(self._choice.variant))
+            self._owner.failed(missing_adapter(self._choice.variant, self._choice))
         else:
             work.avoided |= {address}
             self._owner.admit()
@@ -210,6 +216,7 @@ class VariantUpstream(Upstream):
         if self._is_listing:
             self._take_list(held, connection)
         elif self._folders and adapters.says_it_lacks(bytes(held.body), self._folders[0]):
+            self._note_refusal(bytes(held.body))
             self._try_older_version(connection.address)
         elif self._pass_on(self._without_folders(held)):
             super().upstream_end(trailers, by_closing)
@@ -219,6 +226,25 @@ class VariantUpstream(Upstream):
         was_listing, self._is_listing = self._is_listing, False
         self._held = None
         super().upstream_lost(reason, arrived=arrived and not was_listing)
+
+    def close(self, client_left: bool = False) -> None:
+        """Also note that the adapter's version has answered, if it has."""
+        super().close(client_left)
+        watch = self._service.watch
+        if self._folders and self._choice.has_output and watch is not None:
+            watch.adapters.answered.add(self._folders[0])
+
+    def _note_refusal(self, error: bytes) -> None:
+        """Have a version tested that the engine has found and could not load."""
+        watch = self._service.watch
+        folder = self._folders[0]
+        words = refusal_words(error, folder, self._choice.asked)
+        if watch is None or not words:
+            return
+        self._choice.refusal = words
+        watch.adapters.suspect(folder, self._keys)
+        if folder in watch.adapters.answered:  # the table may still have the version before it
+            self._folders = (folder,)
 
     def _take_list(self, held: _Held, connection: UpstreamConnection) -> None:
         self._is_listing = False

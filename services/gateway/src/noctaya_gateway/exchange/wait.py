@@ -163,7 +163,7 @@ class Wait:
         if not replicas:
             return
         if not self._may_wait_for(variant):
-            raise missing_adapter(variant)
+            raise missing_adapter(variant, self._transaction.choice)
         self._exchange.hold()
         await next_change(within=ADAPTER_LOOK_SECONDS)
 

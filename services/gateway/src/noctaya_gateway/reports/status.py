@@ -164,6 +164,7 @@ def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedSer
         silent_seconds=service.silence.stream,
         unanswered_seconds=service.silence.first_output,
         resumed=service.resumed.total,
+        adapters=None if service.watch is None else service.watch.adapters.report(),
         prompt_cache_problem="" if service.prompt_cache is None else service.prompt_cache.problem,
         probe=probe,
     )

@@ -16,7 +16,7 @@ from noctaya_service.process.supervisor import Supervisor
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.discovery import Discovery
 from noctaya_gateway.backends.endpoint_files import EndpointFiles
-from noctaya_gateway.backends.json_client import Unreadable, has_object, read_body, read_json
+from noctaya_gateway.backends.json_client import Response, Unreadable, has_object, post, read_body, read_json
 from noctaya_gateway.backends.probe import Failing, HttpProbe, Outcome
 from noctaya_gateway.backends.readiness import Prober
 from noctaya_gateway.backends.search_domains import machine_search_domains
@@ -33,6 +33,7 @@ from noctaya_gateway.proof.rules import Condition
 from noctaya_gateway.proof.sender import send_form
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
+from noctaya_gateway.variants.verdicts import AdapterVerdicts
 
 
 class ReplicaWatch:
@@ -86,6 +87,9 @@ class ReplicaWatch:
         self._closing: set[asyncio.Task[None]] = set()
         self._engine_lines = engine_lines
         self._models = models
+        self.adapters = AdapterVerdicts(
+            names=lambda: models.names, replicas=lambda: balancer.trusted, send=self._ask_model
+        )
         self._reader: CatalogueReader | None = None
         self._room = room
         self._room_reader: RoomReader | None = None
@@ -202,6 +206,7 @@ class ReplicaWatch:
             await self._reader.close()
         if self._room_reader is not None:
             await self._room_reader.close()
+        await self.adapters.close()
 
     def _end(self, closing: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(closing)
@@ -300,6 +305,11 @@ class ReplicaWatch:
     async def _read_body(self, address: Address, path: str) -> bytes:
         with self._permitted(address):
             return await read_body(self._http, address, path, lines=self._key_lines())
+
+    async def _ask_model(self, address: Address, lines: Sequence[bytes], form: Form, model: str) -> Response:
+        media, body = form.content(model)
+        with self._permitted(address):
+            return await post(self._http, address, form.path, lines=lines, media=media, body=body)
 
     def _key_lines(self) -> Iterable[bytes]:
         try:

@@ -76,6 +76,19 @@ def says_it_lacks(error: bytes, folder: str) -> bool:
     return folder.encode() in error and _LACKS.search(error) is not None
 
 
+def load_failure(error: bytes, folder: str) -> str:
+    """Return vLLM's message if it has found an adapter and can't load it; else an empty text."""
+    try:
+        document = msgspec.json.decode(error)
+    except (ValueError, RecursionError, msgspec.MsgspecError):
+        return ""
+    match document:
+        case {"error": {"message": str(message)}} | {"message": str(message)}:
+            if message.startswith(f"LoRA adapter '{folder}' was found but could not be loaded"):
+                return message
+    return ""
+
+
 def engine_of(models: bytes) -> str:
     """Name the engine by the beginning of its answer to `GET /v1/models`; empty if that does not say."""
     owner = _OWNER.search(models)

@@ -23,6 +23,10 @@ class Choice:
     """That of a form; empty for JSON."""
     parsed: tuple[bytes, Members] | None = None
     """The body with its members, which spares the first replica a second reading."""
+    has_output: bool = False
+    """Whether the request has ended with output of the model, and without an error."""
+    refusal: str = ""
+    """The words of an engine that could not load its adapter."""
 
     def members_of(self, parts: Sequence[bytes]) -> Members:
         """Return the members of a body, which the caller may edit. Raises BadRequest."""

@@ -24,8 +24,8 @@ from noctaya_core.variants import Engines, VariantsReport, report_variants
 
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.judge.adapters import loaded_replicas
-from noctaya_operator.kube.objects import annotations_of
-from noctaya_operator.kube.pods import template_of
+from noctaya_operator.kube.objects import Object, annotations_of, metadata_of, time_of
+from noctaya_operator.kube.pods import finished, is_ready, template_of
 from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Launch, launch_id, stored_record
 from noctaya_operator.plan.adapters import requests_of, results_of
 from noctaya_operator.plan.frontend import WITHOUT_VARIANTS, EngineInterface
@@ -62,7 +62,8 @@ def decide_variants(
     had_adapters &= not any(entry.adapter for entry in entries)
     table = report.table.model_copy(update={"variants": entries, "had_adapters": had_adapters})
 
-    statuses = {status.name: _as_clients_see(status, facts) for status in report.statuses}
+    delay = _gateway_delay(facts)
+    statuses = {status.name: _as_clients_see(status, facts, delay) for status in report.statuses}
     for name, problem in problems.items():
         statuses[name] = VariantStatus(name=name, state=VariantState.FAILED, message=problem)
     return _within_limit(table), [statuses[variant.name] for variant in variants]
@@ -173,20 +174,35 @@ def _with_adapter(entry: VariantEntry, **changes: object) -> VariantEntry:
     return entry.model_copy(update={"adapter": entry.adapter and entry.adapter.model_copy(update=changes)})
 
 
-def _as_clients_see(status: VariantStatus, facts: FrontendFacts) -> VariantStatus:
+def _as_clients_see(status: VariantStatus, facts: FrontendFacts, delay: str) -> VariantStatus:
     """Take Ready from a variant whose name may lead elsewhere."""
     if rival := _rival(status.name, facts):
         message = f"{rival} has this name too; rename one of them"
         return status.model_copy(update={"state": VariantState.FAILED, "message": message})
     if facts.membership.lacks_room and not facts.gateway_pods:
         return status.model_copy(update={"state": VariantState.FAILED, "message": _NO_ROOM})
-    has_old_gateway = any(
-        names.ANNOTATION_READS_VARIANTS not in annotations_of(pod) for pod in facts.gateway_pods
-    )
-    if has_old_gateway and status.state is VariantState.READY:
-        message = "the gateway restarts for the service's first variant"
-        return status.model_copy(update={"state": VariantState.PENDING, "message": message})
+    if status.state is VariantState.READY and delay:
+        return status.model_copy(update={"state": VariantState.PENDING, "message": delay})
     return status
+
+
+def _gateway_delay(facts: FrontendFacts) -> str:
+    """Say why an own gateway doesn't serve the variants yet; empty if it does."""
+    pods = [pod for pod in facts.labelled_pods(names.LABEL_GATEWAY) if _may_take_requests(pod, facts)]
+    if any(names.ANNOTATION_READS_VARIANTS not in annotations_of(pod) for pod in pods):
+        return "the gateway restarts for the service's first variant"
+    # A later restart of the gateway concerns the whole service, and its conditions tell of that.
+    has_served = any(status.state is VariantState.READY for status in facts.status.variants or ())
+    has_table = any(is_ready(pod) and names.ANNOTATION_VARIANTS in annotations_of(pod) for pod in pods)
+    if has_served or has_table or facts.membership.gateway is not None:
+        return ""
+    return "no ready Pod of the gateway has the variants yet"
+
+
+def _may_take_requests(pod: Object, facts: FrontendFacts) -> bool:
+    """A terminating gateway still takes some. One that outlasts its grace period is on a lost node."""
+    end = time_of(metadata_of(pod).get("deletionTimestamp"))
+    return not finished(pod) and (end is None or facts.now < end)
 
 
 def _rival(name: str, facts: FrontendFacts) -> str:

@@ -147,6 +147,7 @@ def health_of(entry: ListedService) -> ListedService:
         name=entry.name,
         state=entry.state,
         ready_endpoints=entry.ready_endpoints,
+        adapters=entry.adapters,
         unresponsive=unresponsive,
         failing=failing,
         replicas=answering,

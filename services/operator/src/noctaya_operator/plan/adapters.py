@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -32,6 +32,8 @@ class AdapterPlan:
     """Identifies the base in the record."""
     base: Base
     """As the pass has found it."""
+    engine: str
+    """Identifies the engine without its adapters. Another one tries the refused versions again."""
     directory: str
     requests: Mapping[str, Task]
     """The checks that the spec asks for, by the variant's name."""
@@ -61,12 +63,14 @@ def plan_adapters(
     family: Family,
     support: AdapterSupport,
     *,
+    engine: Sequence[str],
     cache: str,
     record: AdapterRecord,
     remembered: str | None,
 ) -> AdapterPlan | None:
     """Plan the adapters; None if there neither are nor were any.
 
+    `engine` is its image and its command line.
     `remembered` is the launch of the last good revision, if that is being planned.
     """
     has_adapters = not support.obstacle and any(variant.adapter for variant in service.spec.variants)
@@ -85,6 +89,7 @@ def plan_adapters(
         record=record,
         key=key,
         base=base,
+        engine=short_hash(engine),
         directory=directory_of(service.name, key, base),
         requests=requests,
         requests_id=short_hash(
@@ -131,30 +136,43 @@ def source_problem(source: AdapterSource) -> str:
     return ""
 
 
-def results_of(
-    base: Base, variants: Iterable[Variant], requests: Mapping[str, Task]
-) -> dict[str, AdapterResult]:
-    """Say what the record knows of each adapter in the spec."""
+def versions_by_name(base: Base) -> dict[str, list[Version]]:
+    """Group the versions by their variants, without those of removed ones."""
     versions: dict[str, list[Version]] = {}
     for version in base.versions:
         if not version.is_withdrawn:
             versions.setdefault(version.name, []).append(version)
+    return versions
+
+
+def result_with(versions: Sequence[Version]) -> AdapterResult:
+    """Make the result of a variant that has these versions."""
+    return AdapterResult(
+        versions=tuple(each.for_engine for each in versions),
+        verdicts={each.folder: each.verdict for each in versions},
+    )
+
+
+def results_of(
+    base: Base, variants: Iterable[Variant], requests: Mapping[str, Task]
+) -> dict[str, AdapterResult]:
+    """Say what the record knows of each adapter in the spec."""
+    versions = versions_by_name(base)
     results = {}
     for variant in variants:
         if variant.adapter is None:
             continue
         name = variant.name
         own = versions.get(name, [])
-        usable = tuple(each.for_engine for each in own if each.presence is not Presence.MISSING)
+        usable = result_with([each for each in own if each.presence is not Presence.MISSING])
         check = base.checks.get(name)
         if name not in requests:
-            results[name] = AdapterResult(versions=usable, failure=source_problem(variant.adapter))
+            results[name] = replace(usable, failure=source_problem(variant.adapter))
         elif check is None or check.request != requests[name].request:
-            results[name] = AdapterResult(versions=usable, is_pending=True)
+            results[name] = replace(usable, is_pending=True)
         elif setback := check.setback or (own[0].setback if own else None):
-            results[name] = AdapterResult(versions=usable, failure=setback.message)
+            results[name] = replace(usable, failure=setback.message)
         else:
             is_unsure = any(each.presence is Presence.UNSURE for each in own[:1])
-            results[name] = AdapterResult(versions=usable, is_pending=is_unsure)
-        results[name] = replace(results[name], verdicts={each.folder: each.verdict for each in own})
+            results[name] = replace(usable, is_pending=is_unsure)
     return results

@@ -221,6 +221,7 @@ def plan_service(
         service,
         runtime.spec.family,
         serving.adapter_support,
+        engine=(runtime.spec.container.image, *serving.command, *serving.args),
         cache=shared_cache(cache, source, is_prewarmed=reads),
         record=adapter_record,
         remembered=remembered_launch,

@@ -54,7 +54,7 @@ class Vllm:
         found = [file.adapter for file in container.files_at(folder) if file.base == self._model]
         if not (is_on and found):
             raise Refused(404, f"The model `{name}` does not exist.")
-        if found[0].rank > int(container.value("--max-lora-rank", "16")):
+        if found[0].is_refused or found[0].rank > int(container.value("--max-lora-rank", "16")):
             raise Refused(400, f"LoRA adapter '{name}' was found but could not be loaded.")
         return folder
 

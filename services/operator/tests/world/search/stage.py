@@ -139,14 +139,16 @@ class Stage(Faults):
         await self.apply(manifests | {name: changed(manifests[name], changes)})
 
     async def retrain(self, name: str, variant: str, how: str) -> None:
-        """An adapter gets a `good`, a `broken` or a `larger` version, and its owner asks for that."""
+        """An adapter gets a `good`, `broken`, `refused` or `larger` version, and its owner asks for that."""
         outside = self._world.outside
         service = self._versions[-1][name]
         entry = adapters_of(service).get(variant)
         if entry is None or entry["adapter"]["uri"] not in outside.adapters:
             return
         rank = 128 if how == "larger" else 0
-        adapter = outside.retrain(entry["adapter"]["uri"], is_broken=how == "broken", rank=rank)
+        adapter = outside.retrain(
+            entry["adapter"]["uri"], is_broken=how == "broken", is_refused=how == "refused", rank=rank
+        )
         edited = entry | {"version": str(adapter.training)}
         variants = [edited if each is entry else each for each in field(service, "variants")]
         await self.edit(name, {"variants": variants})
@@ -337,7 +339,7 @@ class Stage(Faults):
             return False
         versions = outside.adapters[entry["adapter"]["uri"]][int(entry.get("version", "1")) - 1 :]
         width = outside.sources[base.source].width
-        return all(each.width == width and not each.is_broken for each in versions)
+        return all(each.width == width and not (each.is_broken or each.is_refused) for each in versions)
 
     def _has_another_node(self) -> bool:
         state = self._world.state

@@ -363,6 +363,7 @@ _ADAPTERS = [
     _awake(Incident("adapter removed", service({"variants": variants(sql="sql")}))),
     Incident("adapter of a larger rank", [("retrain", "chat", "sql", "larger")]),
     Incident("broken adapter", [("retrain", "chat", "sql", "broken")], restarts=False),
+    Incident("refused adapter", [("retrain", "chat", "sql", "refused")], restarts=False),
     _asleep(
         Incident("base that they don't fit", weights("other"), unanswered="no adapter fits the new base")
     ),

@@ -14,6 +14,8 @@ WEIGHTS = "adapter_model.safetensors"
 MAX_HEADER = 100_000_000
 APPLIED = re.compile(r"(base_model\.model\.)?model\.layers\.\d+\.")
 """The names of tensors that reach a Llama's layers. vLLM skips others without an error."""
+UNSUPPORTED = re.compile(r"\.pooler\.dense\.lora_")
+"""A module of a checkpoint for which vLLM has no LoRA layer. It refuses the whole adapter."""
 
 
 class Resolver:
@@ -65,7 +67,7 @@ class Resolver:
                 tensors = json.loads(file.read(min(length, MAX_HEADER)))
         except (OSError, ValueError, KeyError) as error:
             raise refusal from error
-        if rank > self._settings.max_rank or config.get("use_dora"):
+        if rank > self._settings.max_rank or config.get("use_dora") or any(map(UNSUPPORTED.search, tensors)):
             raise refusal
         return any(map(APPLIED.match, tensors))
 

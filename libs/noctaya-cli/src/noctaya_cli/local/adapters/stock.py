@@ -2,7 +2,8 @@
 
 import asyncio
 import math
-from collections.abc import Callable, Collection, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -10,16 +11,19 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_api.messages import adapters as agent
+from noctaya_core.adapter_verdicts import UNTRIED, Verdict
 from noctaya_core.engine.adapters import AdapterVersion
 from noctaya_core.variants import AdapterResult
 from noctaya_service.process.threads import in_daemon_thread
 
 from noctaya_cli.local.adapters.agent import Results, bring_adapters
 from noctaya_cli.local.adapters.folders import Folders, variant_of
+from noctaya_cli.local.adapters.verdicts import Judged, VerdictFile
 from noctaya_cli.local.file_watch import SETTLE_TIME
 from noctaya_cli.local.plan.service_plan import AdapterBase, ServicePlan
 from noctaya_cli.models.on_disk.model_files import AdapterFiles, read_adapter_files
 from noctaya_cli.models.on_disk.mounts import PLAN_SECONDS, MountHangs, hung_paths
+from noctaya_cli.planner.spec import short_digest
 
 INTERVAL: Final = 1.0
 PATHS_PER_SECOND: Final = 100
@@ -105,9 +109,12 @@ class Stock:
         self._changed = changed
         self._in_use = in_use
         self._folders = Folders(base.directory)
+        self._verdicts = VerdictFile(base.directory)
+        self._engine = ""
+        """Identifies its build and its command line."""
         self._listed = set[str]()
         self._hung = set[Path]()
-        self._base_version: object = None
+        self._base_version = ""
         self._sources: Mapping[str, agent.WantedAdapter] = {}
         self._adapters: dict[str, _Adapter] = {}
         self._checks: dict[asyncio.Task[None], set[_Adapter]] = {}
@@ -123,6 +130,8 @@ class Stock:
         """Have these adapters checked against the base of a plan. Each edit tries the failed ones again."""
         assert plan.adapter_base is not None
         self._base = plan.adapter_base
+        line = (*plan.container.command, *plan.container.arguments)
+        self._engine = short_digest([self._base.version, plan.engine_version, line], 16)
         if (version := _version_of(plan, self._base)) != self._base_version:
             self._base_version, self._adapters = version, {}
             self._awaited_until = _now() + MAX_WAIT
@@ -135,13 +144,44 @@ class Stock:
         if self._sources:
             self._set_sources({})
 
+    def judge(self, news: Mapping[str, Verdict]) -> None:
+        """Take the engine's word on some folders. `results` follow once it is saved."""
+        changes = {}
+        for name, result in self.results.items():
+            for version in (each for each in result.versions if each.folder in news):
+                before = result.verdict(version)
+                verdict = before.after(news[version.folder], self._attempt(self._adapters[name]))
+                if verdict != before:
+                    changes[version.folder] = Judged(
+                        version=version, verdict=verdict, base=self._base_version
+                    )
+        if changes:
+            self._verdicts.change(changes)
+            self._woken.set()
+
+    def _attempt(self, adapter: _Adapter) -> str:
+        return f"{self._engine} {adapter.wanted.version}"
+
+    def _judged_results(self) -> dict[str, AdapterResult]:
+        by_name = defaultdict[str, list[Judged]](list)
+        for folder, entry in reversed(self._verdicts.entries.items()):
+            if entry.base == self._base_version:
+                by_name[variant_of(folder)].append(entry)
+        return {
+            name: _with_verdicts(each.result, by_name[name], self._attempt(each))
+            for name, each in self._adapters.items()
+        }
+
     def _set_sources(self, sources: Mapping[str, agent.WantedAdapter]) -> None:
+        # A later variant with the same name must not go back to these versions.
+        removed = self._sources.keys() - sources.keys()
+        self._verdicts.keep_only([each for each in self._verdicts.entries if variant_of(each) not in removed])
         self._sources = sources
         self._adapters = {name: self._after_edit(each) for name, each in sources.items()}
         for task, batch in self._checks.items():
             if batch and batch.isdisjoint(self._adapters.values()):
                 task.cancel()
-        self.results = {name: each.result for name, each in self._adapters.items()}
+        self.results = self._judged_results()
         self._woken.set()
 
     def _after_edit(self, wanted: agent.WantedAdapter) -> _Adapter:
@@ -170,7 +210,7 @@ class Stock:
 
     def _publish(self) -> None:
         before = self.results, self.is_awaited
-        self.results = {name: each.result for name, each in self._adapters.items()}
+        self.results = self._judged_results()
         if self._awaited_until is not None:
             is_done = _UNCHECKED not in self.results.values()
             if is_done or _now() >= self._awaited_until:
@@ -183,6 +223,7 @@ class Stock:
             self._folders.open()
             return self._folders.names()
 
+        await self._verdicts.sync()
         is_changing = bool(self._checks)
         try:
             listed = await in_daemon_thread(list_folders)
@@ -196,6 +237,7 @@ class Stock:
             if adapter := self._adapters.get(variant_of(folder)):
                 adapter.due = min(adapter.due, _now() + SETTLE_TIME)
         self._listed = listed
+        self._verdicts.keep_only(listed)
         for adapter in self._adapters.values():
             adapter.keep_only(listed)
         await self._sweep(listed)
@@ -203,7 +245,8 @@ class Stock:
     async def _sweep(self, listed: set[str]) -> None:
         in_use = listed.intersection(self._in_use())
         is_last = not (in_use or self._adapters)
-        if spare := list(filter(self._is_spare, listed - in_use)):
+        kept = {folder for result in self._judged_results().values() for folder in result.kept}
+        if spare := list(filter(self._is_spare, listed - in_use - kept)):
             await in_daemon_thread(partial(self._folders.delete, spare))
         was_swept, self.is_swept = self.is_swept, is_last
         if is_last and not was_swept:
@@ -214,9 +257,7 @@ class Stock:
         adapter = self._adapters.get(variant_of(folder))
         if adapter is None:
             return True
-        if adapter.due < math.inf or not adapter.result.versions:
-            return False
-        return folder != adapter.result.versions[0].folder
+        return adapter.due == math.inf and bool(adapter.result.versions)
 
     async def _check_what_is_due(self, group: asyncio.TaskGroup) -> None:
         adapters = self._adapters
@@ -274,8 +315,21 @@ class Stock:
         deliver(await bring_adapters(self._base, [each.wanted for each in queue], progress=progress))
 
 
-def _version_of(plan: ServicePlan, base: AdapterBase) -> object:
+def _with_verdicts(checked: AdapterResult, entries: Sequence[Judged], attempt: str) -> AdapterResult:
+    """Add the engine's word, and the versions that have answered in other runs."""
+    if not (checked.versions and entries):
+        return checked
+    verdicts = {each.version.folder: each.verdict for each in entries}
+    newest = checked.versions[0].folder
+    if newest in verdicts and not (checked.is_pending or checked.failure):
+        verdicts[newest] = verdicts[newest].after(UNTRIED, attempt)
+    proven = [each.version for each in entries if each.verdict.has_answered]
+    return replace(checked, versions=tuple(dict.fromkeys((*checked.versions, *proven))), verdicts=verdicts)
+
+
+def _version_of(plan: ServicePlan, base: AdapterBase) -> str:
     """Return what tells apart the contents of a base's path."""
     path = Path(base.location.uri)
     files = [stamps for each, stamps in plan.files.items() if path.is_relative_to(each)]
-    return files, plan.weights and plan.weights.revision
+    stamps = sorted((str(file), stamp) for each in files for file, stamp in each.items())
+    return short_digest([stamps, plan.weights and plan.weights.revision], 16)

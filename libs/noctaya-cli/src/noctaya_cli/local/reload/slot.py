@@ -185,6 +185,7 @@ class Slot:
     def _review(self) -> None:
         if self._state.goal is Goal.STOP or self._state.is_ending:
             return
+        self.variants.take_verdicts()
         was_rolled_back, way_back = self.update.is_rolled_back, self.update.way_back
         good = self.update.last_good
         self.update.review(self.service)

@@ -9,9 +9,11 @@ from typing import Final
 from noctaya_api.messages.variants import VariantEntry, VariantTable
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import VariantStatus
+from noctaya_core.adapter_verdicts import reported_verdicts
 from noctaya_core.engine.adapters import RANKS, AdapterSupport
 from noctaya_core.variants import AdapterResult, Engines, report_variants, wanted_adapters
 
+from noctaya_cli.local.adapters.folders import variant_of
 from noctaya_cli.local.adapters.lines import describe_changes
 from noctaya_cli.local.adapters.stock import Stock
 from noctaya_cli.local.events import EventKind
@@ -124,6 +126,24 @@ class Variants:
         self._note_replicas()
         self._offered = {folder for each in entries if each.adapter for folder in each.adapter.folders}
         self._log_soon(report.statuses)
+
+    def take_verdicts(self) -> None:
+        """Pass on what the gateway reports of the engine's word on each version."""
+        service = self._service()
+        stock = self._stock_of(service.plan)
+        engine = service.plan.adapters
+        report = service.stats.adapters if service.stats else None
+        addresses = {each.address for each in service.replicas.live if each.routable}
+        if stock is None or engine is None or report is None or service.is_rolling or not addresses:
+            return
+
+        def should_load(address: str, folder: str) -> bool:
+            versions = stock.results.get(variant_of(folder), AdapterResult()).versions
+            return address in addresses and any(
+                engine.applies(each) for each in versions if each.folder == folder
+            )
+
+        stock.judge(reported_verdicts([report], should_load=should_load))
 
     def stop(self) -> None:
         """Begin no more checks. The engines may still need their folders, until `close`."""

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api.messages.adapters import MAX_MESSAGE, AdapterResult, Cause
+from noctaya_core.adapter_verdicts import ANSWERED
 
 from noctaya_operator.decide.weights import MAX_RETRY_DELAY, MIN_RETRY_DELAY
 from noctaya_operator.plan.adapter_record import Base, Check, Presence, Setback, Task, Version
@@ -74,6 +75,9 @@ def with_result(base: Base, task: Task, result: AdapterResult, *, serves: bool, 
         new = Version(
             name=task.name, digest=result.digest, rank=result.rank, source=task.source, commit=result.commit
         )
+        # The same files stay proven, but their owner has asked for another try of refused ones.
+        if any(each.verdict.has_answered and each.folder == new.folder for each in base.versions):
+            new = replace(new, verdict=ANSWERED)
         others = (each for each in base.versions if (each.name, each.digest) != (new.name, new.digest))
         base = replace(base, versions=(new, *others))
     else:

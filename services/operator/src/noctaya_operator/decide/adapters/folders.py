@@ -10,6 +10,7 @@ from typing import Final
 from noctaya_operator.judge.adapters import missed_folders_at
 from noctaya_operator.kube.objects import Object, created_at
 from noctaya_operator.plan.adapter_record import Base, Launch, Presence, Version
+from noctaya_operator.plan.adapters import result_with, versions_by_name
 
 TABLE_DELAY: Final = timedelta(minutes=2)
 """For so long a gateway may still send a retired folder's name, also to a new replica."""
@@ -37,7 +38,11 @@ def with_losses(base: Base, volume: str, replicas: Sequence[Object], now: dateti
 
 
 def without_unused(base: Base, wanted: Collection[str], launches: Sequence[Launch], now: datetime) -> Base:
-    """Keep the folders that an engine names, and of each `wanted` variant the newest for each engine."""
+    """Keep the folders that an engine names, and of each `wanted` variant the newest for each engine.
+
+    The versions that the engine's verdicts ask for stay too.
+    """
+    needed = {folder for own in versions_by_name(base).values() for folder in result_with(own).kept}
     kept = []
     covered: dict[str, set[str]] = {}
     for version in base.versions:
@@ -45,9 +50,9 @@ def without_unused(base: Base, wanted: Collection[str], launches: Sequence[Launc
         if version.is_withdrawn or version.name not in wanted:
             kept += [replace(version, is_withdrawn=True)] if is_named else []
             continue
-        users = {"the spec", *(launch.id for launch in launches if launch.applies(version))}
+        users = {launch.id for launch in launches if launch.applies(version) and not version.verdict.refusal}
         served = covered.setdefault(version.name, set())
-        if is_named or users - served:
+        if is_named or version.folder in needed or users - served:
             kept.append(version)
         served |= users
     if base.cache and len(kept) < len(base.versions):

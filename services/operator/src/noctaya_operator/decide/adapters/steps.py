@@ -1,6 +1,6 @@
 """Brings the record of a service's adapters up to date, and decides about their Job.
 
-    1. The results of the Job are entered.
+    1. The results of the Job, and the engine's word on each version, are entered.
     2. Folders that may have been lost are doubted.
     3. Once each adapter has had its first check, the next replicas' launch is chosen: one update for all.
     4. Versions that no engine needs are retired.
@@ -23,6 +23,7 @@ from noctaya_core.variants import wanted_adapters
 
 from noctaya_operator.decide.adapters.batches import due_tasks, first_batch, retry_times, with_result
 from noctaya_operator.decide.adapters.folders import deletion_time, with_losses, without_unused
+from noctaya_operator.decide.adapters.verdicts import with_verdicts
 from noctaya_operator.decide.download_site import download_site
 from noctaya_operator.decide.weights import Backend, WeightsDecision, claim_lost_at
 from noctaya_operator.decide.writes import Verb, Write, owned
@@ -68,6 +69,7 @@ def decide_adapters(
     ready = {key: each for key, each in revisions.items() if _has_weights(each, facts, weights)}
 
     record = _with_results(plan.adapters.record, facts)
+    record = with_verdicts(record, facts)
     for revision in ready.values():
         record = _with_revision(record, revision, facts, refill=repair.job if repair else None)
     record = _without_unused(record, revisions, facts)
