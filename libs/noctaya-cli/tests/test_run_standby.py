@@ -253,3 +253,17 @@ async def test_an_engine_that_cannot_start_is_reported_in_its_own_words(
     assert await check_status(run, client, url, "one")
     assert "no such architecture" in (await noctaya("logs", "one", "--failed")).stdout
     assert run.end(signal.SIGTERM) == 0
+
+
+async def test_a_resident_that_gives_only_errors_is_replaced_and_its_neighbour_stays(
+    run: Run, client: httpx.AsyncClient, device: Device
+) -> None:
+    url = await start(run, one=STANDBY, two=STANDBY)
+    await answers(client, url, "two", "one")
+    port = run.events("process_started")[-1]["port"]
+    (await client.post(f"http://127.0.0.1:{port}/control", json={"failStatus": 500})).raise_for_status()
+    for _ in range(3):
+        assert "error" in await ask(client, url, "one")
+    await eventually(lambda: run.events("engine_replaced"))
+    await answers(client, url, "one", "two")
+    assert starts(device) == ["two", "one", "one"]
