@@ -3,9 +3,13 @@
 import io
 import json
 import math
+import struct
 from typing import Any
 
 import pytest
+from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_core.engine.adapter_limits import unmet_needs
+from noctaya_core.engine.settings import CommandLine
 from noctaya_service.weights.adapter_check import AdapterFault
 from noctaya_service.weights.adapter_files import CONFIG, peft_folders, recognise
 from noctaya_service.weights.checkpoint_modules import Checkpoint
@@ -15,6 +19,7 @@ from noctaya_service.weights.listing import ListedFile, ModelListing
 from noctaya_service.weights.peft_adapter import check_tensors
 from noctaya_service.weights.peft_config import check_config, served_config
 from noctaya_service.weights.safetensors_header import Tensor, read_tensors
+from noctaya_service.weights.tensor_values import is_finite
 
 Tensors = dict[str, Tensor]
 SETTINGS = {"r": 4, "lora_alpha": 8}
@@ -59,7 +64,9 @@ def verdict(tensors: Tensors, base: Checkpoint = LLAMA, engine: str = "vllm", **
         ({"use_dora": True}, "Unsupported", "Unsupported"),
         ({"bias": "all"}, "Unsupported", "Unsupported"),
         ({"peft_type": "IA3"}, "Unsupported", "Unsupported"),
-        ({"modules_to_save": ["lm_head"]}, "Unsupported", "Unsupported"),
+        ({"modules_to_save": ["absent"]}, "fits", "Unsupported"),
+        ({"peft_type": "lora"}, "Damaged", "Damaged"),
+        ({"init_lora_weights": "lora_ga"}, "Unsupported", "Unsupported"),
         ({"trainable_token_indices": [5]}, "Unsupported", "Unsupported"),
         ({"init_lora_weights": "pissa_niter_4"}, "Unsupported", "Unsupported"),
         ({"r": 8}, "Damaged", "Damaged"),
@@ -76,14 +83,13 @@ def test_settings(settings: dict[str, Any], vllm: str, sglang: str) -> None:
     ("tensors", "expected"),
     [
         (lora(f"model.{QUERY}"), "WrongBase"),
-        (lora(QUERY.removeprefix("model.")), "WrongBase"),
         (lora(f"language_model.{QUERY}"), "WrongBase"),
         (lora(QUERY.replace("0", "1")), "WrongBase"),
         (lora(outputs=64, inputs=128), "WrongBase"),
-        (lora() | {"score.weight": tensor(2, 64)}, "WrongBase"),
+        (lora() | {"pre_classifier.weight": tensor(64, 64)}, "Unsupported"),
         (lora() | {"lm_head.weight": tensor(130, 64)}, "Unsupported"),
         (lora() | {f"{QUERY}.lora_magnitude_vector": tensor(128)}, "Unsupported"),
-        (lora() | lora("lm_head"), "Unsupported"),
+        (lora() | lora("word_embeddings"), "Unsupported"),
         ({f"{QUERY}.lora_A.weight": tensor(4, 64)}, "Damaged"),
         (dict.fromkeys(lora(), tensor(0)), "Damaged"),
         ({}, "Damaged"),
@@ -91,6 +97,97 @@ def test_settings(settings: dict[str, Any], vllm: str, sglang: str) -> None:
 )
 def test_what_vllm_would_skip_or_refuse(tensors: Tensors, expected: str) -> None:
     assert verdict(tensors) == expected
+
+
+CHAT = model(QUERY, VALUE, "model.embed_tokens", architectures=["LlamaForCausalLM"])
+FULL_NAME = QUERY.replace("model", "model.language_model")
+QWEN35 = model(FULL_NAME, model_type="qwen3_5", architectures=["Qwen3_5ForConditionalGeneration"])
+QWEN2_VL = model(FULL_NAME, model_type="qwen2_vl", architectures=["Qwen2VLForConditionalGeneration"])
+RERANKER = model(
+    "bert.query", "bert.pooler.dense", "classifier", architectures=["BertForSequenceClassification"]
+)
+HEADLESS = lora(QUERY.removeprefix("model."))
+
+
+def classifier(labels: int, inputs: int = 64) -> Tensors:
+    return lora("bert.query") | {"base_model.model.classifier.weight": tensor(labels, inputs)}
+
+
+def refusal(tensors: Tensors, base: Checkpoint, minor: int, flags: str = "", **settings: Any) -> str:
+    config = check_config(SETTINGS | settings, "vllm")
+    needs = check_tensors(tensors, config, base, engine="vllm", is_zero=lambda _: False).needs
+    unmet = unmet_needs(Family.VLLM, CommandLine(flags.split()), (0, minor, 0))
+    return "".join(unmet.get(need, "") for need in needs) or "served"
+
+
+@pytest.mark.parametrize(
+    ("tensors", "base", "minor", "flags", "expected"),
+    [
+        (lora("lm_head"), CHAT, 35, "", "--enable-lora-embedding-modules"),
+        (lora("lm_head"), CHAT, 35, "--enable-lora-embedding-modules", "served"),
+        (lora("lm_head"), CHAT, 35, "--lora-target-modules o_proj lm_head", "served"),
+        (lora("lm_head"), CHAT, 34, "", "served"),
+        (lora(), CHAT, 35, "--lora-target-modules o_proj", "it changes qkv_proj"),
+        (lora(), CHAT, 35, "--lora-target-modules k_proj", "served"),
+        (lora(), QWEN35, 32, "", "vLLM 0.33"),
+        (lora(), QWEN35, 33, "", "served"),
+        (lora(FULL_NAME), QWEN35, 32, "", "served"),
+        (lora(), QWEN2_VL, 32, "", "served"),
+        (HEADLESS, CHAT, 35, "", "trained for embeddings"),
+        (HEADLESS, CHAT, 35, "--runner pooling", "served"),
+        (lora() | {"score.weight": tensor(2, 64)}, CHAT, 35, "", "or classification"),
+        (classifier(2), RERANKER, 35, "", "served"),
+        (classifier(129), RERANKER, 35, "", "--max-lora-cls-labels"),
+        (classifier(129), RERANKER, 35, "--max-lora-cls-labels 200", "served"),
+        (lora("bert.pooler.dense"), RERANKER, 33, "", "pooler.dense"),
+        (lora(), model(QUERY.replace("model", "backbone"), model_type="nemotron_h"), 35, "", "served"),
+    ],
+)
+def test_vllms_version_and_flags_decide(
+    tensors: Tensors, base: Checkpoint, minor: int, flags: str, expected: str
+) -> None:
+    assert expected in refusal(tensors, base, minor, flags)
+
+
+def test_an_old_vllm_has_one_scale_for_all_modules() -> None:
+    assert "vLLM 0.32" in refusal(lora(), CHAT, 31, alpha_pattern={"q_proj": 4})
+    assert refusal(lora(), CHAT, 32, alpha_pattern={"q_proj": 4}) == "served"
+    assert refusal(lora(rank=2), CHAT, 31, alpha_pattern={"q_proj": 4}, rank_pattern={QUERY: 2}) == "served"
+
+
+def test_a_classifier() -> None:
+    trained = SETTINGS | {"modules_to_save": ["classifier", "score", "pre_classifier"]}
+    served = served_config(trained, engine="vllm", base_name="", targets=())
+    assert served["modules_to_save"] == ["classifier", "score"]
+    assert verdict(classifier(2, inputs=32), RERANKER) == "WrongBase"
+    assert verdict(lora("query"), RERANKER) == "WrongBase"
+
+
+def test_stacked_experts_on_a_checkpoint_that_stores_them_apart() -> None:
+    shapes = {"gate_proj": (48, 64), "up_proj": (48, 64), "down_proj": (64, 48)}
+    modules = {f"{EXPERTS}.{number}.{name}": shapes[name] for number in (0, 1) for name in shapes}
+    stored = {f"{module}.weight": tensor(*shape, dtype="F8_E4M3") for module, shape in modules.items()}
+    base = Checkpoint({"model_type": "qwen3_5_moe"}, stored)
+    down = lora(EXPERTS, 64, 48, rank=8)
+    assert verdict(down | lora(f"{EXPERTS}.base_layer", 96, 64, rank=8), base) == "fits"
+    assert verdict(down, base) == "Unsupported"
+    apart = {name: half for module, shape in modules.items() for name, half in lora(module, *shape).items()}
+    assert verdict(apart, base) == "fits"
+
+
+@pytest.mark.parametrize("last", [65504.0, math.nan, math.inf, -math.inf])
+@pytest.mark.parametrize("dtype", ["F16", "BF16", "F32", "F64", "Q8_0"])
+def test_one_bad_number_is_found_after_the_first_block(dtype: str, last: float) -> None:
+    def packed(number: float) -> bytes:
+        half, single, double = (struct.pack(f"<{code}", number) for code in "efd")
+        return {"F16": half, "BF16": single[2:], "F32": single, "F64": double, "Q8_0": half + b"\xff" * 32}[
+            dtype
+        ]
+
+    usual = packed(-0.99999)
+    content = usual * (1_100_000 // len(usual)) + packed(last)
+    whole = Tensor(dtype=dtype, shape=(), start=1, size=len(content))
+    assert is_finite(io.BytesIO(b"\xff" + content + b"\xff" * 8), whole) == math.isfinite(last)
 
 
 def test_sglang() -> None:

@@ -6,14 +6,17 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from noctaya_api.messages.adapters import AdapterResult, Cause
+from noctaya_api import names
+from noctaya_api.messages.adapters import AdapterResult, AdapterTraits, Cause, Need
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import AdapterSource
 from noctaya_operator.decide.adapters.batches import due_tasks, first_batch, with_result
 from noctaya_operator.decide.adapters.folders import TABLE_DELAY, deletion_time
-from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, JOBS, NETWORK_POLICIES
+from noctaya_operator.kube.objects import annotations_of
+from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, JOBS, NETWORK_POLICIES, PODS
 from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Presence, Task, decode_record
 from noctaya_operator.render import shards
+from samples import IMAGES
 from test_variant_stories import DEEP, LAW, SQL, assert_answers, edit, serving, sleep, states, variants
 from world import Node, World, simulated
 
@@ -195,3 +198,38 @@ async def test_a_deleted_record_restarts_nothing_and_an_unused_one_goes() -> Non
         await edit(world)
         await sleep(world)
         assert (world.names_of(CONFIGMAPS), world.names_of(JOBS)) == ([], ["chat-prewarm"])
+
+
+@simulated
+async def test_a_version_that_needs_a_flag_answers_once_the_engine_has_it() -> None:
+    flag = "--enable-lora-embedding-modules"
+    traits = AdapterTraits(needs=(Need.LM_HEAD,), caveat="its chat template differs")
+    async with serving() as world:
+        retrained = replace(SQL, training=2, traits=traits.text())
+        world.outside.adapters[SQL.source].append(retrained)
+        await edit(world, sql=retrained)
+        assert states(world) == {"sql": "Failed"}
+        assert flag in world.variants()["sql"]["message"]
+        await assert_answers(world, sql=SQL)
+
+        await world.change(runtime={"argsOverride": [flag]})
+        await world.settle(300)
+        await assert_answers(world, sql=retrained)
+        status = world.variants()["sql"]
+        assert (status["state"], status["message"]) == ("Ready", traits.caveat)
+
+
+@pytest.mark.parametrize(("release", "is_told"), [("0.11.0", False), ("0.12.0", True)])
+@simulated
+async def test_end_tokens_go_to_a_gateway_that_can_read_them(release: str, is_told: bool) -> None:
+    images = replace(IMAGES, gateway=f"example.com/gateway:{release}")
+    async with World([Node("gpu-1", 1)], images=images) as world:
+        world.outside.images[images.gateway] = world.outside.images[IMAGES.gateway]
+        adapter = replace(SQL, traits=AdapterTraits(end_tokens=(7,)).text())
+        world.outside.adapters[SQL.source] = [adapter]
+        await world.create(variants=variants(sql=adapter))
+        await world.settle(60)
+        pods = [world.the(PODS, name) for name in world.names_of(PODS)]
+        tables = [annotations_of(pod).get(names.ANNOTATION_VARIANTS) for pod in pods]
+        (table,) = filter(None, tables)
+        assert (f'"sql-{world.variants()["sql"]["digest"]}":[7]' in table) == is_told

@@ -2415,7 +2415,8 @@ spec:
                       description: The version of the adapter that answers, if any.
                       type: string
                     message:
-                      description: Why the variant is Pending or Failed.
+                      description: Why the variant is Pending or Failed, or what the engine ignores of
+                        a Ready one.
                       type: string
                     name:
                       description: Name of the variant.

@@ -127,17 +127,20 @@ def _report_adapter(name: str, result: AdapterResult, engines: Engines) -> tuple
         offered.insert(0, _newest_in(engines.wanted, result))
     if result.proven and engines.serving and engines.serving.applies(result.proven):
         offered.append(result.proven)  # it answers the request at which the engine refuses a newer one
-    folders = dict.fromkeys(version.folder for version in offered if version)
-    is_refused = any(result.verdict(newest).refusal for newest in result.versions[:1])
-    awaits_previous = is_refused and serving is None and bool(folders)
-    is_coming = state is VariantState.PENDING or awaits_previous
-    entry = AdapterEntry(folders=tuple(folders), coming=is_coming, message=message)
+    folders = {version.folder: version.traits.end_tokens for version in offered if version}
+    entry = AdapterEntry(
+        folders=tuple(folders),
+        coming=state is VariantState.PENDING,
+        message=message,
+        end_tokens={folder: tokens for folder, tokens in folders.items() if tokens},
+    )
+    caveat = serving.traits.caveat if serving else ""
     return entry, VariantStatus(
         name=name,
         state=state,
         digest=serving.digest if serving else None,
         rank=serving.rank if serving else None,
-        message=message or None,
+        message=message or caveat or None,
     )
 
 

@@ -192,6 +192,17 @@ def test_two_hundred_stay_readable(api: Store, apply: Deploy, world: World, noct
     assert "one of the variants of qwen" in noctaya("wake", "sql")
 
 
+def test_what_the_engine_ignores_of_a_ready_variant_is_shown(
+    apply: Deploy, world: World, noctaya: Command
+) -> None:
+    world.verdicts["sql"] = {"state": "Ready", "message": "its chat template differs", "digest": "0123"}
+    apply(SQL)
+    assert "! sql: its chat template differs" in noctaya("status")
+    said = noctaya("explain", "qwen")
+    assert "sql: its chat template differs" in said
+    assert "Nothing is wrong" not in said
+
+
 def test_completion_offers_variants_where_they_are_taken(
     api: Store, apply: Deploy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

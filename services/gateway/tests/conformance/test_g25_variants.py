@@ -86,8 +86,9 @@ async def engines(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Ser
     """One ready service for each engine."""
     rig = ServicesRig(tmp_path_factory.mktemp("services"), **COLD)
     bad = adapter("bad", message="its rank is too high")
+    sql = adapter("sql", "sql-3", "sql-2", endTokens={"sql-3": [3], "sql-2": [2]})
     tables = {
-        "vllm": table("vllm", FAST, adapter("sql", "sql-3", "sql-2"), adapter("lost", "lost-1"), bad),
+        "vllm": table("vllm", FAST, sql, adapter("lost", "lost-1"), bad),
         "llama": table("llamacpp", adapter("poet", "poet-1")),
         "sglang": table("sglang", adapter("law", "law-1")),
         "plain": table("vllm", FAST | {"name": "quick"}),
@@ -139,7 +140,7 @@ async def test_g25_without_adapters_the_bases_requests_pass_unchanged(engines: S
 @pytest.mark.parametrize(
     ("name", "service", "expected"),
     [
-        ("sql", "vllm", {"model": "sql-2"}),
+        ("sql", "vllm", {"model": "sql-2", "stop_token_ids": [2]}),
         ("sql:latest", "vllm", {"model": "sql-2"}),
         ("SQL", "vllm", {"model": "sql-2"}),
         ("Something", "vllm", {"model": "vllm"}),

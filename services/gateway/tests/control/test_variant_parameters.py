@@ -10,7 +10,7 @@ from noctaya_api.messages.variants import VariantEntry
 from noctaya_gateway.bodies.outer_members import read_object
 from noctaya_gateway.errors import BadRequest
 from noctaya_gateway.variants.adapters import ListedAdapter, set_scales
-from noctaya_gateway.variants.parameters import Variant
+from noctaya_gateway.variants.parameters import Variant, add_end_tokens
 
 CHAT, RESPONSES, MESSAGES, OLLAMA = b"/v1/chat/completions", b"/v1/responses", b"/v1/messages", b"/api/chat"
 OFF = {"enable_thinking": False, "thinking": False}
@@ -65,8 +65,51 @@ def test_each_api_gets_its_own_words(path: bytes, engine: str, parameters: Any, 
 def test_the_client_beats_a_default_in_any_spelling_and_no_override(
     own: Any, parameters: Any, overridden: Any
 ) -> None:
-    assert applied(own, defaults=parameters) == own
+    assert applied(own, defaults=parameters).items() >= own.items()
     assert applied(own, overrides=parameters) == overridden
+
+
+@pytest.mark.parametrize(
+    ("path", "own", "switches"),
+    [
+        (CHAT, {"reasoning_effort": "none"}, OFF),
+        (CHAT, {"reasoning_effort": "high"}, ON | {"reasoning_effort": "high"}),
+        (CHAT, {"chat_template_kwargs": {"thinking": False}, "reasoning_effort": "high"}, OFF),
+        (RESPONSES, {"reasoning": {"effort": "none"}}, OFF),
+        (MESSAGES, {"thinking": {"type": "disabled"}}, OFF),
+        (MESSAGES, {"thinking": {"type": "adaptive"}}, ON),
+    ],
+)
+@pytest.mark.parametrize("think", [False, True])
+def test_the_engine_can_read_the_choice_that_beats_a_default(
+    path: bytes, own: Any, switches: Any, think: bool
+) -> None:
+    assert applied(own, path, "llamacpp", defaults={"think": think}) == own | {
+        "chat_template_kwargs": switches
+    }
+
+
+@pytest.mark.parametrize("spelling", ["n_predict", "max_completion_tokens"])
+def test_a_limit_in_another_spelling_is_still_a_limit(spelling: str) -> None:
+    own = {spelling: 5}
+    assert applied(own, defaults={"max_tokens": 9}) == own | {"max_tokens": 5}
+    assert applied(own, engine="remote", defaults={"max_tokens": 9}) == own
+
+
+@pytest.mark.parametrize(
+    ("path", "own", "expected"),
+    [
+        (RESPONSES, {"stop_token_ids": None}, [7]),
+        (CHAT, {"stop_token_ids": [1]}, [1, 7]),
+        (CHAT, {"stop_token_ids": "wrong"}, "wrong"),
+        (CHAT, {"ignore_eos": True}, None),
+        (b"/v1/embeddings", {}, None),
+    ],
+)
+def test_an_adapters_end_tokens_join_the_clients(path: bytes, own: Any, expected: object) -> None:
+    members = read_object(json.dumps(own).encode())
+    add_end_tokens(members, path, (7,))
+    assert json.loads(msgspec.json.encode(members)).get("stop_token_ids") == expected
 
 
 def test_null_is_no_choice() -> None:

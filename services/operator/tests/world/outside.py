@@ -70,6 +70,8 @@ class Adapter:
     is_refused: bool = False
     """Whether vLLM can't load it, although it passes the check."""
     token: str = ""
+    traits: str = field(default="{}", repr=False)
+    """What its check finds: AdapterTraits as JSON."""
 
     @property
     def commit(self) -> str:

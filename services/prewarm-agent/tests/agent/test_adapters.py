@@ -133,6 +133,49 @@ def test_retraining_adds_a_folder_and_a_bad_version_leaves_the_last(service: Ser
     assert contents(service.root / first.folder) == before
 
 
+def test_a_diverged_training_leaves_the_last_version(service: Service) -> None:
+    good = service.bring()
+    service.retrain(scale=np.nan)
+    diverged = service.bring()
+    assert (diverged.cause, diverged.previous) == (Cause.DAMAGED, good)
+    assert "NaN" in diverged.message
+    assert service.folders() == {good.folder}
+
+
+def test_a_need_that_the_engine_does_not_meet(service: Service) -> None:
+    assert service.bring().traits.needs == ("o_proj",)
+    service.fields["lacks"] = {"o_proj": "add a flag"}
+    refused = service.bring()
+    assert (refused.cause, refused.message, refused.previous) == (Cause.UNSUPPORTED, "add a flag", None)
+
+
+@pytest.mark.parametrize(
+    ("end", "tokens", "caveat"),
+    [
+        ("<1>", (), ""),
+        ("<2>", (), ""),
+        ("<3>", (3,), "/v1/messages"),
+        ("<99>", (), ""),
+        ("END", (), "`stop`"),
+    ],
+)
+def test_an_end_token_that_is_saved_after_the_adapter(
+    service: Service, hub: Hub, served: Served, end: str, tokens: tuple[int, ...], caveat: str
+) -> None:
+    first = service.bring()
+    added = [{"id": number, "content": f"<{number}>"} for number in range(3000)]
+    for folder, token in ((service.base, "<1>"), (service.trained, end)):
+        (folder / "tokenizer.json").write_text(json.dumps({"added_tokens": added, "model": {}}))
+        (folder / "tokenizer_config.json").write_text(json.dumps({"eos_token": token}))
+    (service.base / "generation_config.json").write_text('{"eos_token_id": [1, 2]}')
+    second = service.bring()
+    assert (second.digest, second.traits.end_tokens) == (first.digest, tokens)
+    assert caveat in second.traits.caveat if caveat else not second.traits.caveat
+    assert service.bring() == second
+    hub.create("org/sql", contents(service.trained))
+    assert service.bring(Location(uri="hf://org/sql", endpoint=served.url)).traits == second.traits
+
+
 def test_unchanged_files_are_not_copied_again(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
     first = service.bring()
     monkeypatch.delattr(files.Files, "copy")
@@ -272,6 +315,7 @@ def test_gguf(service: Service, hub: Hub, served: Served, tmp_path: Path) -> Non
     assert contents(service.root / result.folder) == {"adapter.gguf": adapter.read_bytes()}
     listing = inspect(Run(settings(served)), source="hf://org/sql/sql.gguf", wanted=Wanted())
     assert recognise(listing) == Adapter(is_gguf=True, base="org/base")
+    assert "NaN" in service.bring(at(write_gguf_adapter(adapter, model, scale=np.inf))).message
 
 
 def test_only_named_versions_are_removed(service: Service) -> None:

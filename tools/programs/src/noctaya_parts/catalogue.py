@@ -9,6 +9,7 @@ from .gomodule import GO, go_program, module_folder
 from .llamacpp import NEWEST_LLAMA_SERVER
 from .npm import npm_package
 from .packages import conda_forge, debian_package, python_package, wheel_sources
+from .peft import PEFT
 from .program import Program, provide
 from .prometheus_operator import PROGRAM as PROMETHEUS_OPERATOR
 from .versions import KARPENTER, KEDA, KEDA_MODULE, KUBERNETES, KUEUE, KWOK
@@ -65,6 +66,7 @@ PROGRAMS = {
         Program("oldest-ollama", conda_forge("ollama=0.5.12=cpu*"), "bin/ollama", use_path=False),
         Program("ollama", conda_forge("ollama=0.24.0=cpu*"), "bin/ollama", use_path=False),
         VLLM,
+        PEFT,
         Program("litellm", python_package("litellm[proxy]==1.108.22"), "bin/litellm", use_path=False),
         Program("smg", python_package("smg==1.13.0"), "bin/smg", use_path=False),
         Program("codex", npm_package("@openai/codex@0.177.3"), "node_modules/.bin/codex", use_path=False),

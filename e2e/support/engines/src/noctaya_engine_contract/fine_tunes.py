@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -35,11 +35,11 @@ class FineTunes:
         self.home, self.base = home, base
         self._env = environment_of(home, "vllm")
 
-    def declare(self, *names: str) -> None:
+    def declare(self, *names: str, flags: Sequence[str] = (), **settings: str) -> None:
         """Save the models file with these variants."""
-        model = {"source": str(self.base), "context": CONTEXT, "args": ARGUMENTS, "env": VARIABLES}
+        model = {"source": str(self.base), "context": CONTEXT, "args": (*ARGUMENTS, *flags), "env": VARIABLES}
         model["variants"] = {name: {"adapter": f"./{name}"} for name in names}
-        (self.home / "next").write_text(json.dumps({"models": {BASE: model}}))
+        (self.home / "next").write_text(json.dumps({"models": {BASE: model | settings}}))
         (self.home / "next").replace(self.home / "models.yaml")
 
     @contextmanager
@@ -49,9 +49,7 @@ class FineTunes:
         self.child = Child("noctaya run", [*_COMMAND, *words], log=self.home / "log", env=self._env)
         try:
             url = until(lambda: self.events("service_started"), within=300)[0]["url"]
-            until(
-                lambda: {each["state"] for each in self.variants().values()} == {"ready"}, every=1, within=300
-            )
+            until(self._has_checked_all, every=1, within=300)
             with httpx.Client(base_url=url, timeout=600, trust_env=False) as client:
                 yield client
         finally:
@@ -65,6 +63,10 @@ class FineTunes:
         """Read each variant's status."""
         services = json.loads(self._command("status", "-o", "json"))
         return {each["name"]: each for service in services for each in service["variants"]}
+
+    def _has_checked_all(self) -> bool:
+        states = {each["state"] for each in self.variants().values()}
+        return bool(states) and "pending" not in states
 
     def fall_asleep(self) -> None:
         self._command("stop", BASE)

@@ -77,6 +77,52 @@ class WantedAdapter(_Message):
     digest: _Digest = Field(default="", description="From an earlier result; no other content is taken.")
 
 
+class Need(StrEnum):
+    """What an adapter asks of vLLM, and only some of its versions or flags give."""
+
+    # The modules that it changes, by vLLM's names.
+    QKV = "qkv_proj"
+    OUTPUT = "o_proj"
+    GATE_UP = "gate_up_proj"
+    DOWN = "down_proj"
+    EXPERTS = "experts"
+    EMBEDDINGS = "embed_tokens"
+    LM_HEAD = "lm_head"
+    POOLER = "pooler"
+
+    POOLING = "pooling"  # a generative base must run as an embedder or classifier
+    MORE_LABELS = "more-labels"  # than the base's classifier has
+    SEVERAL_SCALES = "several-scales"
+    TEXT_NAMES = "text-names"  # it was trained on the text part of a multimodal model alone
+
+    @classmethod
+    def of_module(cls, module: str) -> Need | None:
+        """Name the part of the engine that holds a module; None for a module that few models have."""
+        parts = module.split(".")
+        return cls.EXPERTS if "experts" in parts else _MODULES.get(parts[-1])
+
+
+_MODULES: Final = {
+    **dict.fromkeys(("qkv_proj", "q_proj", "k_proj", "v_proj", "query", "key", "value"), Need.QKV),
+    **dict.fromkeys(("gate_up_proj", "gate_proj", "up_proj"), Need.GATE_UP),
+    "o_proj": Need.OUTPUT,
+    "down_proj": Need.DOWN,
+    "embed_tokens": Need.EMBEDDINGS,
+    "lm_head": Need.LM_HEAD,
+}
+
+
+class AdapterTraits(_Message):
+    """What a version needs in order to answer as it was trained."""
+
+    needs: tuple[str, ...] = Field(default=(), description="Values of `Need`.")
+    end_tokens: tuple[int, ...] = Field(default=(), description="Those at which the base would not stop.")
+    caveat: str = Field(default="", description="What the engine ignores of its tokenizer, and the remedy.")
+
+
+NO_TRAITS: Final = AdapterTraits()
+
+
 class AdapterOrder(_Message):
     """The adapters of one service."""
 
@@ -84,6 +130,9 @@ class AdapterOrder(_Message):
     base_name: str = Field(default="", description="The engine's model argument, which vLLM compares.")
     base: Location | None = Field(default=None, description="Needed unless each adapter has a digest.")
     max_rank: int = Field(default=0, description="The limit in the owner's flags; 0 for the engine's own.")
+    lacks: dict[str, str] = Field(
+        default_factory=dict, description="Each `Need` that the engine doesn't meet, with its refusal."
+    )
     adapters: tuple[WantedAdapter, ...] = ()
     remove: tuple[str, ...] = Field(default=(), description="Folders to delete.")
     keep_only: tuple[str, ...] | None = Field(
@@ -130,6 +179,7 @@ class AdapterResult(_Message):
     rank: int = Field(default=0, description="The highest of its modules.")
     size: int = Field(default=0, description="Bytes of its weights.")
     commit: str = Field(default="", description="Hugging Face's commit, or the digest of an OCI artifact.")
+    traits: AdapterTraits = NO_TRAITS
     cause: Cause | None = None
     message: str = Field(default="", description="The failure, or what the owner should know of a success.")
     previous: AdapterResult | None = Field(

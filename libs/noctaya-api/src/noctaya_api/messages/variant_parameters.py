@@ -241,6 +241,22 @@ def edits_for(parameters: Mapping[str, Any], api: Api, engine: str) -> list[Edit
     return edits
 
 
+def clients_choice(stated: Mapping[str, object]) -> dict[str, object]:
+    """Read the parameter that a client means by its values in the places of one edit; empty if unclear."""
+    for name in ("max_tokens", "n"):
+        for count in filter(_KINDS[name].fits, map(stated.get, _RIVALS[name])):
+            return {name: count}
+    for switch in filter(_SWITCH.fits, map(stated.get, (*_THINKING_SWITCHES, "thinking"))):
+        return {"think": switch}
+    match stated.get("thinking"):
+        case {"type": kind}:
+            return {"think": kind != "disabled"}
+    for place, level in stated.items():
+        if place.endswith("effort"):
+            return {"think": level if level in _LEVELS else level != "none"}
+    return {}
+
+
 def _thinking(think: bool | str, level_place: str, api: Api, engine: str) -> Edit:
     if api is not Api.CHAT and isinstance(think, str) and think not in _LEVELS:
         think = "low" if think == "minimal" else "high"

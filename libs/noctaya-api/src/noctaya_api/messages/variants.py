@@ -29,6 +29,9 @@ class AdapterEntry(_Message):
     )
     coming: bool = Field(default=False, description="Whether requests wait while no replica has a version.")
     message: str = Field(default="", description="Why there is none, for the client's error.")
+    end_tokens: dict[str, tuple[int, ...]] = Field(
+        default_factory=dict, description="By folder, the further tokens that end an answer. Since 0.12."
+    )
 
 
 class VariantEntry(_Message):

@@ -85,4 +85,7 @@ class VariantStatus(KubeModel):
     )
     digest: str | None = Field(default=None, description="The version of the adapter that answers, if any.")
     rank: Int32 | None = Field(default=None, description="The rank of that version.")
-    message: str | None = Field(default=None, description="Why the variant is Pending or Failed.")
+    message: str | None = Field(
+        default=None,
+        description="Why the variant is Pending or Failed, or what the engine ignores of a Ready one.",
+    )

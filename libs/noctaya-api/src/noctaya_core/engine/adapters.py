@@ -1,11 +1,11 @@
 """Which LoRA adapters an engine can apply, and which change of them needs a new engine."""
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Final
 
-from noctaya_api.messages.adapters import GGUF_FILE
+from noctaya_api.messages.adapters import GGUF_FILE, NO_TRAITS, AdapterTraits
 
 from noctaya_core.engine.description import Format
 from noctaya_core.engine.settings import Option
@@ -34,6 +34,7 @@ class AdapterVersion:
     rank: int
     file: str = GGUF_FILE
     """The name of the GGUF file in the folder, for llama.cpp."""
+    traits: AdapterTraits = NO_TRAITS
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,6 +47,8 @@ class EngineAdapters:
     """The size of its slots; 0 for an engine that finds that out itself."""
     versions: tuple[AdapterVersion, ...] | None = None
     """All that it has; None if it loads any folder on demand."""
+    lacks: tuple[str, ...] = ()
+    """The needs of adapters that it doesn't meet."""
 
     @cached_property
     def folders(self) -> frozenset[str]:
@@ -55,7 +58,7 @@ class EngineAdapters:
     def applies(self, version: AdapterVersion) -> bool:
         """Tell whether this engine can answer with a version."""
         if self.versions is None:
-            return version.rank <= self.rank
+            return version.rank <= self.rank and set(self.lacks).isdisjoint(version.traits.needs)
         return version.folder in self.folders
 
 
@@ -72,6 +75,8 @@ class AdapterSupport:
     loads_on_demand: bool = False
     stated_rank: int = 0
     """The owner's `--max-lora-rank`."""
+    lacks: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """The result of `unmet_needs`."""
 
     def refusal(self, version: AdapterVersion) -> str:
         """Say why no start of this engine can apply a version; empty if one can."""
@@ -81,7 +86,7 @@ class AdapterSupport:
             return f"its rank is {version.rank}, but the engine has --max-lora-rank {self.stated_rank}"
         if self.loads_on_demand and version.rank > RANKS[-1]:
             return f"its rank is {version.rank}, but the engine takes at most {RANKS[-1]}"
-        return ""
+        return next((self.lacks[need] for need in version.traits.needs if need in self.lacks), "")
 
     def for_engine(
         self, versions: Iterable[AdapterVersion], directory: str, *, rank: int = 0, is_shared: bool = True
@@ -96,11 +101,14 @@ class AdapterSupport:
         """
         if self.obstacle:
             return None
-        usable = tuple(sorted(version for version in versions if not self.refusal(version)))
+        # An engine is not told the traits, so a change of them is no update.
+        usable = tuple(sorted(replace(each, traits=NO_TRAITS) for each in versions if not self.refusal(each)))
         if not self.loads_on_demand:
             return EngineAdapters(directory=directory, versions=usable) if usable else None
         needed = max([rank, *(version.rank for version in usable)])
         if not needed:
             return None
         size = self.stated_rank or next((each for each in RANKS if each >= needed), RANKS[-1])
-        return EngineAdapters(directory=directory, rank=size, versions=None if is_shared else usable)
+        return EngineAdapters(
+            directory=directory, rank=size, versions=None if is_shared else usable, lacks=tuple(self.lacks)
+        )

@@ -19,6 +19,7 @@ from noctaya_core.engine._environment import compile_directory, family_env, gene
 from noctaya_core.engine._model_files import Container, model_file
 from noctaya_core.engine._served_names import ServedNames, read_names
 from noctaya_core.engine._shell import Command
+from noctaya_core.engine.adapter_limits import unmet_needs
 from noctaya_core.engine.adapters import AdapterSupport, EngineAdapters
 from noctaya_core.engine.downloads import download_args
 from noctaya_core.engine.drain import Drain, plan_drain
@@ -158,9 +159,10 @@ def plan_engine(
     # The names are read first, since no client may ask for an adapter's folder.
     served = _served_names(service, runtime, commands, model_path=path)
     line = engine_line(commands)
-    support = adapter_support(spec.family, line, path)
+    version = traits.version_of(spec.container.image)
+    support = replace(adapter_support(spec.family, line, path), lacks=unmet_needs(spec.family, line, version))
     if adapters and not support.obstacle:
-        launch = adapter_launch(spec.family, adapters, line, traits.version_of(spec.container.image))
+        launch = adapter_launch(spec.family, adapters, line, version)
         command, args = with_arguments(command, args, launch.args)
         env, generic = {**env, **launch.env}, {**generic, **launch.env}
     return EnginePlan(

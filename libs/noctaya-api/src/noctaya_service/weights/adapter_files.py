@@ -12,6 +12,13 @@ from noctaya_service.weights.listing import ModelListing
 
 CONFIG: Final = "adapter_config.json"
 WEIGHTS: Final = "adapter_model.safetensors"
+TOKENIZER_FILES: Final = (
+    "tokenizer_config.json",
+    "tokenizer.json",
+    "chat_template.jinja",
+    "generation_config.json",
+)
+"""A trainer saves these after the adapter. They are read, but not copied."""
 _CHECKPOINT: Final = re.compile(r"(?:^|/)(?:checkpoint-(\d{1,12})|last-checkpoint)(?:/|$)")
 _MODEL_WEIGHTS: Final = re.compile(r"(?:model|pytorch_model|consolidated)[^/]*\.(?:safetensors|bin|pth)")
 

@@ -1,9 +1,9 @@
 """The matrices of a checkpoint as a trainer sees them, however they are named and packed on disk. Pure."""
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from noctaya_service.weights.safetensors_header import Tensor
@@ -12,6 +12,16 @@ _TEXT_MODEL: Final = re.compile(r"^(?:model\.language_model|language_model\.mode
 """Transformers has renamed the language model within multimodal models, and engines take each name."""
 _OUTER_MODULES: Final = ("model", "transformer", "bert", "roberta")
 _STACKED: Final = re.compile(r"(.*\.experts\.(?:gate_up|down)_proj)(?:_blocks)?")
+_EXPERT: Final = re.compile(r"(.*\.experts)\.\d+\.down_proj")
+_STACKED_BY_VLLM: Final = (
+    "gemma4",
+    "gpt_oss",
+    "interns1_pro",
+    "qwen3_5_moe",
+    "qwen3_omni_moe",
+    "qwen3_vl_moe",
+)
+"""Their adapters have stacked experts, even where a quantised checkpoint stores each expert apart."""
 _LIKE_LLAMA: Final = ("llama", "mistral", "qwen2", "qwen3", "gemma", "gemma2")
 
 
@@ -38,16 +48,41 @@ class Matrix:
 class Checkpoint:
     """The modules of a model. Without `tensors`, as for pickled weights, they follow from `config`."""
 
-    def __init__(self, config: Mapping[str, Any], tensors: Mapping[str, Tensor]) -> None:
+    def __init__(
+        self, config: Mapping[str, Any], tensors: Mapping[str, Tensor], *, has_pooling: bool = False
+    ) -> None:
+        architectures = str(config.get("architectures"))
+        self.model_type = str(config.get("model_type"))
+        self.classifies = "Classification" in architectures
+        self.generates = not has_pooling and bool(re.search("CausalLM|Generation|LMHead", architectures))
+        """Whether vLLM serves it for generation unless flags say otherwise."""
+        self.wraps_text_model = "ConditionalGeneration" in architectures
+        vocabulary = (config.get("text_config") or {}).get("vocab_size") or config.get("vocab_size")
+        self.vocabulary = vocabulary if isinstance(vocabulary, int) else 0
         self._is_multimodal = "vision_config" in config or any(map(_TEXT_MODEL.match, tensors))
         found = _stored(config, tensors) if tensors else _configured(config)
         self._outer = {name.partition(".")[0] for name in found}
-        self.matrices = {self.name_of(name): matrix for name, matrix in found.items()}
+        self.matrices = {self._usual_name(name): matrix for name, matrix in found.items()}
+        if self.model_type in _STACKED_BY_VLLM:
+            self.matrices |= _stacks_of(self.matrices)
         if embeddings := self.matrices.get("model.embed_tokens"):
             self.matrices.setdefault("lm_head", embeddings)  # tied weights are stored once
+            self.vocabulary = self.vocabulary or embeddings.outputs or 0
 
     def name_of(self, module: str) -> str:
         """The key in `matrices` for an adapter's module. Engines skip other spellings in silence."""
+        return self.missing_prefix(module) + self._usual_name(module)
+
+    def missing_prefix(self, module: str) -> str:
+        """What a module's name lacks because the trainer loaded the model without a head, as an embedder."""
+        if self._is_multimodal or module in self.matrices:
+            return ""
+        prefixes = ("model.",) if self.classifies else ("model.", "bert.", "roberta.")
+        return next((prefix for prefix in prefixes if prefix + module in self.matrices), "")
+
+    def _usual_name(self, module: str) -> str:
+        if self.model_type == "nemotron_h":  # Transformers and the engines rename it while they load
+            return re.sub(r"^backbone\.", "model.", module)
         if self._is_multimodal:
             return _TEXT_MODEL.sub("model.", module).replace("language_model.lm_head", "lm_head")
         outer, _, rest = module.partition(".")
@@ -105,6 +140,23 @@ def _stack(name: str, tensor: Tensor, hidden_size: object) -> Matrix | None:
             outputs, inputs = (hidden, inner) if name.endswith("down_proj") else (inner, hidden)
             return _plain(outputs, inputs, experts=experts)
     return None
+
+
+def _stacks_of(matrices: Mapping[str, Matrix]) -> dict[str, Matrix]:
+    """Join the experts of each layer as Transformers does while it loads them."""
+    counts = Counter(found[1] for found in map(_EXPERT.fullmatch, matrices) if found)
+    stacks = {}
+    for layer, count in counts.items():
+        down = matrices.get(f"{layer}.0.down_proj")
+        up = matrices.get(f"{layer}.0.up_proj")
+        if down and up:
+            stacks[f"{layer}.down_proj"] = replace(down, experts=count)
+            stacks[f"{layer}.gate_up_proj"] = Matrix(
+                outputs=up.outputs and 2 * up.outputs,
+                numbers=tuple(2 * each for each in up.numbers),
+                experts=count,
+            )
+    return stacks
 
 
 def _bit_widths(settings: object) -> set[int]:

@@ -6,9 +6,12 @@ from noctaya_api.messages.adapters import Cause
 
 from noctaya_service.weights.adapter_check import AdapterFault, unsupported, wrong_base
 from noctaya_service.weights.gguf_header import Header
+from noctaya_service.weights.safetensors_header import Tensor
 
 _ARCHITECTURE: Final = "general.architecture"
 _ALPHA: Final = "adapter.lora.alpha"
+_TYPES: Final = {0: "F32", 1: "F16", 8: "Q8_0", 30: "BF16"}
+"""Those that llama.cpp's converter writes for adapters."""
 
 
 def check_gguf(adapter: Header, base: Header | None) -> int:
@@ -25,6 +28,15 @@ def check_gguf(adapter: Header, base: Header | None) -> int:
             if _padded(base.shapes[name]) != _padded(shape):
                 raise wrong_base(f"its {name} has the shape {shape}, and the model's {base.shapes[name]}")
     return max(adapter.shapes[f"{name}.lora_b"][0] for name in changed)
+
+
+def readable_tensors(adapter: Header) -> dict[str, Tensor]:
+    """The tensors whose numbers can be checked."""
+    return {
+        name: Tensor(dtype=dtype, shape=adapter.shapes[name], start=start, size=size)
+        for name, (start, size) in adapter.spans.items()
+        if (dtype := _TYPES.get(adapter.types[name]))
+    }
 
 
 def _check_metadata(adapter: Header) -> None:

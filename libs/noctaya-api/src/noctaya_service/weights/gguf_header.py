@@ -74,6 +74,10 @@ class Header:
     """Bytes of each, with its padding."""
     shapes: dict[str, tuple[int, ...]] = field(default_factory=dict)
     """The dimensions of each; a matrix has its inputs first."""
+    types: dict[str, int] = field(default_factory=dict)
+    """The number that ggml has for the type of each."""
+    spans: dict[str, tuple[int, int]] = field(default_factory=dict)
+    """Where each begins in the file, and its bytes without padding."""
     is_regular: bool = True
     """Whether the tensors have distinct names and known types, and each begins where the last one ends."""
     tensor_count: int = 0
@@ -103,6 +107,7 @@ def read_header(stream: Stream, size: int) -> Header:
             raise BadHeader(f"it is cut off: it has {size:,} bytes, and its tensors need {end:,}")
         ends = [*(offset for offset, _, _ in places[1:]), size - start]
         header.tensors = {name: end - offset for (offset, _, name), end in zip(places, ends, strict=True)}
+        header.spans = {name: (start + offset, length) for offset, length, name in places}
         starts = [0, *(offset + length + -length % alignment for offset, length, _ in places[:-1])]
         if starts != [offset for offset, _, _ in places] or len(header.shapes) != tensors:
             header.is_regular = False
@@ -226,6 +231,7 @@ def _read_tensor(reader: _Reader, header: Header) -> tuple[int, int, str]:
     *shape, kind, offset = struct.unpack(f"<{dimensions}QIQ", reader.take(8 * dimensions + 12))
     header.parameters += math.prod(shape)
     header.shapes[name] = tuple(shape)
+    header.types[name] = kind
     if kind not in _BLOCKS:
         header.is_regular = False
         return offset, 1, name

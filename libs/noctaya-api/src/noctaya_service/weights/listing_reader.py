@@ -5,8 +5,8 @@ import posixpath
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from contextlib import AbstractContextManager, suppress
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from noctaya_api.gguf_names import shards
@@ -36,6 +36,7 @@ _POINTER_SIZES: Final = range(120, 200)
 """Of the text that Git LFS leaves in place of a file."""
 _TOKENIZER_KEYS: Final = ("auto_map", "model_max_length", "response_template")
 _WEIGHTS: Final = re.compile(r"model[^/]*\.safetensors|pytorch_model[^/]*\.bin")
+_ID: Final = re.compile(r"[0-9]{1,9}")
 _LAYER_NUMBER: Final = re.compile(r"(?<=\.)\d+(?=\.)")
 
 Opener = Callable[[str], AbstractContextManager[Stream]]
@@ -69,17 +70,43 @@ class Tokenizer:
     """What a trainer may have changed in a tokenizer."""
 
     chat_template: str = ""
-    added: frozenset[str] = frozenset()
+    added: Mapping[str, int] = field(default_factory=dict)
+    """The ID of each added token."""
+    end_token: str = ""
+    end_ids: frozenset[int] = frozenset()
+    """Of all tokens that end an answer."""
 
 
 def read_tokenizer(sizes: Mapping[str, int], open_file: Opener) -> Tokenizer:
-    """Read a tokenizer's small files, and pass over damaged ones. Errors of `open_file` pass through."""
+    """Read all but a tokenizer's vocabulary, and skip damaged files. Errors of `open_file` pass through."""
     files = _Files(sizes, open_file)
     settings = files.object("tokenizer_config.json", _MAX_TOKENIZER_BYTES) or {}
-    added = set(files.object("added_tokens.json") or ())
-    if isinstance(tokens := settings.get("added_tokens_decoder"), dict):
-        added.update(str(token.get("content")) for token in tokens.values() if isinstance(token, dict))
-    return Tokenizer(chat_template=_chat_template(files, settings).strip(), added=frozenset(added))
+    added = _added_tokens(files, settings)
+    end_token = _token_text(settings.get("eos_token"))
+    generation = files.object("generation_config.json") or files.object("config.json") or {}
+    stated = generation.get("eos_token_id")
+    end_ids = [added.get(end_token), *(stated if isinstance(stated, list) else [stated])]
+    return Tokenizer(
+        chat_template=_chat_template(files, settings).strip(),
+        added=added,
+        end_token=end_token,
+        end_ids=frozenset(each for each in end_ids if type(each) is int),
+    )
+
+
+def _token_text(token: object) -> str:
+    text = token.get("content") if isinstance(token, dict) else token
+    return text if isinstance(text, str) else ""
+
+
+def _added_tokens(files: "_Files", settings: Mapping[str, Any]) -> dict[str, int]:
+    """Each generation of Transformers keeps them in another file."""
+    added = files.object("added_tokens.json") or {}
+    if isinstance(by_id := settings.get("added_tokens_decoder"), dict):
+        added |= {_token_text(token): number for number, token in by_id.items()}
+    listed = files.leading_list("tokenizer.json", "added_tokens")
+    added |= {_token_text(token): token.get("id") for token in listed if isinstance(token, dict)}
+    return {text: int(number) for text, number in added.items() if text and _ID.fullmatch(str(number))}
 
 
 class _Files:
@@ -111,6 +138,20 @@ class _Files:
             return None
         with self._open(path) as stream:
             return stream.read(self._sizes[path])
+
+    def leading_list(self, path: str, key: str) -> list[Any]:
+        """A list near the start of a large JSON file; empty if there is none."""
+        if path not in self._sizes:
+            return []
+        start = b""
+        with self._open(path) as stream:
+            for count in (64 * 1024, MAX_CONFIG_BYTES):
+                start += stream.read(count)
+                text = start.decode(errors="replace")
+                if found := re.search(rf'"{key}"\s*:\s*(?=\[)', text):
+                    with suppress(ValueError, RecursionError):
+                        return list(json.JSONDecoder().raw_decode(text, found.end())[0])
+        return []
 
     def document(self, path: str, kind: type, limit: int = MAX_CONFIG_BYTES) -> Any:
         if (content := self.content(path, limit)) is None:

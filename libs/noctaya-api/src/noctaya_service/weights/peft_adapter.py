@@ -6,11 +6,11 @@ and it applies an adapter that was made for a narrower model.
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from noctaya_api.messages.adapters import Cause
+from noctaya_api.messages.adapters import Cause, Need
 
 from noctaya_service.weights.adapter_check import AdapterFault, unsupported, wrong_base
 from noctaya_service.weights.checkpoint_modules import Checkpoint
@@ -19,7 +19,7 @@ from noctaya_service.weights.safetensors_header import FLOAT_BYTES, Tensor
 
 _PREFIX: Final = "base_model.model."
 _HALF: Final = re.compile(r"(.+)\.lora_(?:([AB])\.weight|embedding_([AB]))")
-_INPUT_EMBEDDINGS: Final = ("embed_tokens", "word_embeddings", "tok_embeddings", "wte")
+_INPUT_EMBEDDINGS: Final = ("embed_tokens", "word_embeddings", "tok_embeddings", "embeddings", "wte")
 _EMBEDDINGS: Final = (*_INPUT_EMBEDDINGS, "lm_head")
 _BASE_COPIES: Final = ("embed_tokens.base_layer.weight", "lm_head.base_layer.weight")
 """PEFT saves these unchanged beside their LoRA matrices."""
@@ -32,6 +32,16 @@ _SGLANG_TARGETS: Final = re.compile(
 )
 _SGLANG_PARTNERS: Final = {"q_proj": "v_proj", "k_proj": "q_proj", "v_proj": "q_proj", "up_proj": "gate_proj"}
 """SGLang joins these into one matrix, and fills in only a missing k_proj or up_proj."""
+_ONLY_FULL_NAMES: Final = ("gemma3", "qwen3_5", "qwen3_5_moe", "qwen3_vl", "qwen3_vl_moe")
+"""Multimodal models whose own code in vLLM doesn't translate the names of their text part."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Findings:
+    """What the tensors of a sound adapter show."""
+
+    targets: set[str]
+    needs: set[Need]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -49,8 +59,8 @@ def check_tensors(
     *,
     engine: str,
     is_zero: Callable[[Tensor], bool],
-) -> set[str]:
-    """Return the adapter's target modules. `is_zero` looks at a tensor's bytes. Raises AdapterFault."""
+) -> Findings:
+    """Refuse what this engine never applies. `is_zero` looks at a tensor's bytes. Raises AdapterFault."""
     pairs, heads = _divide(tensors)
     if engine == SGLANG:
         _check_for_sglang([*pairs, *heads])
@@ -59,13 +69,39 @@ def check_tensors(
         applied = _applied_by_vllm(pairs, is_zero)
     if not applied:
         raise AdapterFault(Cause.DAMAGED, "it has no LoRA matrices for the language model")
+    needs = set(filter(None, map(Need.of_module, applied)))
+    if config.has_several_scales(applied):
+        needs.add(Need.SEVERAL_SCALES)
     if base is not None:
         for module, pair in applied.items():
             _check_pair(module, pair, config, base)
+            needs.update(_needs_of_module(module, base))
         for module, head in heads.items():
-            _check_shape(module, head.shape, base)
+            needs.update(_needs_of_head(module, head, base))
         _check_groups({base.name_of(module) for module in applied}, base, engine)
-    return set(map(_target, pairs))
+    return Findings(targets=set(map(_target, pairs)), needs=needs)
+
+
+def _needs_of_module(module: str, base: Checkpoint) -> Iterator[Need]:
+    if base.generates and base.missing_prefix(module):
+        yield Need.POOLING
+    if base.classifies and module.endswith("pooler.dense"):
+        yield Need.POOLER
+    if base.wraps_text_model and base.model_type in _ONLY_FULL_NAMES and module.startswith("model.layers."):
+        yield Need.TEXT_NAMES
+
+
+def _needs_of_head(module: str, head: Tensor, base: Checkpoint) -> Iterator[Need]:
+    """A classifier's head may have its own number of labels. Raises AdapterFault."""
+    matrix = base.matrices.get(module)
+    if matrix is None and "lm_head" in base.matrices:  # vLLM can give a language model such a head
+        if base.generates:
+            yield Need.POOLING
+        return
+    labels = (matrix and matrix.outputs) or 0
+    _check_shape(module, (labels, *head.shape[1:]) if labels else head.shape, base)
+    if 0 < labels < head.shape[0]:
+        yield Need.MORE_LABELS
 
 
 def _divide(tensors: Mapping[str, Tensor]) -> tuple[dict[str, _Pair], dict[str, Tensor]]:
@@ -85,7 +121,7 @@ def _divide(tensors: Mapping[str, Tensor]) -> tuple[dict[str, _Pair], dict[str, 
         elif _leaf(module) in _EMBEDDINGS:
             raise unsupported(f"it has its own {_leaf(module)}, as after adding tokens")
         elif not name.endswith(_BASE_COPIES):
-            raise unsupported(f"it has the tensor {name}")
+            raise unsupported(f"it has the whole tensor {name}, as from modules_to_save")
     return {module: _pair(module, found) for module, found in halves.items()}, heads
 
 
@@ -105,7 +141,7 @@ def _pair(module: str, halves: Mapping[str, Tensor]) -> _Pair:
 def _applied_by_vllm(pairs: Mapping[str, _Pair], is_zero: Callable[[Tensor], bool]) -> dict[str, _Pair]:
     applied = {}
     for module, pair in pairs.items():
-        if _leaf(module) in _EMBEDDINGS:
+        if _leaf(module) in _EMBEDDINGS and not Need.of_module(module):
             raise unsupported(f"it changes {_leaf(module)}")
         if not _ENCODER.search(module):
             applied[module] = pair
@@ -149,10 +185,15 @@ def _check_groups(modules: set[str], base: Checkpoint, engine: str) -> None:
             partner = f"{parent}.{_SGLANG_PARTNERS.get(leaf, leaf)}"
             if partner in base.matrices and partner not in modules:
                 raise unsupported(f"it changes {leaf} without {_leaf(partner)}")
-    elif layers := {module.partition(".experts.")[0] for module in modules if ".experts." in module}:
+    elif groups := {_group(module) for module in modules if ".experts." in module}:
         for module in base.matrices:
-            if module not in modules and module.partition(".experts.")[0] in layers:
+            if module not in modules and _group(module) in groups:
                 raise unsupported(f"it changes some of a layer's experts without {module}")
+
+
+def _group(module: str) -> tuple[str, bool]:
+    """The layer of an expert's module, and its layout."""
+    return module.partition(".experts.")[0], _is_stack(module)
 
 
 def _stored_name(module: str) -> str:

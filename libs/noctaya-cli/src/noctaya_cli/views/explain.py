@@ -33,6 +33,7 @@ from noctaya_cli.views.state import State
 from noctaya_cli.views.status import service_json
 from noctaya_cli.views.variants import (
     FAILED,
+    READY,
     draw_variants,
     tally,
 )
@@ -356,6 +357,8 @@ def _verdict(found: Explanation) -> str:
     if failed := sum(each.state == FAILED for each in service.variants):
         rest = f"and {but}" if but else "but its other names can answer"
         return f"{counted(failed, 'variant')} failed, {rest}."
+    if doubtful := sum(each.state == READY and bool(each.trouble) for each in service.variants):
+        but = but or f"{counted(doubtful, 'variant')} may not answer as trained"
     if service.remote and not but:
         return "Nothing is known to be wrong. Only a request shows whether its server answers."
     return f"Nothing has failed, but {but}." if but else "Nothing is wrong."

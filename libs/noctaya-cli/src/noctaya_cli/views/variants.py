@@ -37,7 +37,7 @@ class VariantView(NamedTuple):
     def trouble(self) -> str:
         """Why it doesn't answer as it is declared; empty if it does."""
         if self.state not in {PENDING, FAILED}:
-            return ""
+            return self.message
         cause = self.message.removesuffix(".") or f"its state is {self.state}"
         return f"{cause}; the previous version answers" if self.digest else cause
 
@@ -104,9 +104,12 @@ def failure_lines(service: str, variants: Sequence[VariantView]) -> Iterator[str
 
 
 def draw_failures(service: str, variants: Sequence[VariantView], *, width: int | None) -> Iterator[str]:
-    """Draw the failures below a table."""
+    """Draw the failures below a table, and what the engine ignores of ready variants."""
     for line in failure_lines(service, variants):
         yield from folded(f"✖ {line}", width=width, first="", rest="  ")
+    caveats = names_by_trouble([each for each in variants if each.trouble], READY)
+    for caveat, names in list(caveats.items())[:_CAUSES_SHOWN]:
+        yield from folded(f"! {listed(names)}: {caveat}", width=width, first="", rest="  ")
 
 
 def draw_variants(variants: Sequence[VariantView], *, width: int) -> Iterator[str]:

@@ -25,7 +25,7 @@ from noctaya_gateway.exchange.variant_choice import current_variant, missing_ada
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
 from noctaya_gateway.variants import adapters
 from noctaya_gateway.variants.adapters import LLAMACPP, SGLANG, ListedAdapter
-from noctaya_gateway.variants.parameters import put
+from noctaya_gateway.variants.parameters import add_end_tokens, put
 from noctaya_gateway.variants.verdicts import refusal_words
 
 if TYPE_CHECKING:
@@ -152,6 +152,8 @@ class VariantUpstream(Upstream):
             self._set_content_type(b"application/json")
         if choice.variant is not None and choice.path == self._path:  # else a translation has applied them
             choice.variant.apply(members, self._path, names.engine)
+        if self._folders and choice.variant and (tokens := choice.variant.end_tokens(self._folders[0])):
+            add_end_tokens(members, self._path, tokens)
         if choice.asked:
             put(members, "model", self._engine_name)
         if self._sets_scales:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from contextlib import suppress
 from functools import cached_property
 from typing import Any, Final
 
 import msgspec
-from noctaya_api.messages.variant_parameters import Api, Edit, edits_for, parameter_problems
+from noctaya_api.messages.variant_parameters import Api, Edit, clients_choice, edits_for, parameter_problems
 from noctaya_api.messages.variants import VariantEntry
 
 from noctaya_gateway.bodies.outer_members import read_object
@@ -23,6 +25,12 @@ _APIS: Final = {
     b"/messages": Api.MESSAGES,
 }
 _NULL: Final = msgspec.Raw(b"null")
+_LONGEST_DECODED: Final = 4096
+_END_TOKEN_PLACES: Final = {
+    **dict.fromkeys((b"/chat/completions", b"/chat/completions/batch"), "stop_token_ids"),
+    **dict.fromkeys((b"/completions", b"/responses"), "stop_token_ids"),
+    b"/inference/v1/generate": "sampling_params.stop_token_ids",
+}
 _SIZES: Final = frozenset(("max_tokens", "max_completion_tokens", "n", "tools"))
 
 
@@ -54,13 +62,26 @@ class Variant:
             edits = edits_for(self._defaults, api, engine), edits_for(self._overrides, api, engine)
             self._edits[api, engine] = edits
         defaults, overrides = self._edits[api, engine]
-        unset = [edit for edit in defaults if not _has_any(members, edit)]
-        _put_all(members, unset)
+        _put_all(members, [_unless_stated(members, edit, api, engine) for edit in defaults])
         for edit in overrides:
             for place in edit.rivals:
                 holder, key = _find(members, place)
                 holder.pop(key, None)
         _put_all(members, overrides)
+
+    def end_tokens(self, folder: str) -> Sequence[int]:
+        """Return the tokens at which this version of its adapter stops, and the base doesn't."""
+        return self.adapter.end_tokens.get(folder, ()) if self.adapter else ()
+
+
+def add_end_tokens(members: Members, path: bytes, tokens: Sequence[int]) -> None:
+    """Have vLLM or SGLang stop at an adapter's end tokens as at the base's. Raises BadRequest."""
+    if (place := _END_TOKEN_PLACES.get(path.removeprefix(b"/v1"))) is None:
+        return
+    holder, key = _find(members, place)
+    own = _decoded(holder.get(key)) or []
+    if isinstance(own, list) and _decoded(holder.get("ignore_eos")) is not True:
+        put(members, place, [*own, *tokens])
 
 
 def put(members: Members, place: str, value: object) -> None:
@@ -78,12 +99,28 @@ def _put_all(members: Members, edits: list[Edit]) -> None:
             put(members, place, value)
 
 
-def _has_any(members: Members, edit: Edit) -> bool:
-    for place in (*edit.values, *edit.rivals):
+def _unless_stated(members: Members, default: Edit, api: Api, engine: str) -> Edit:
+    """Return the default, or else the client's own choice in the spellings that the engine reads."""
+    stated = {}
+    for place in (*default.values, *default.rivals):
         holder, key = _find(members, place)
         if key in holder and holder[key] != _NULL:
-            return True
-    return False
+            stated[place] = holder[key]
+    if not stated:
+        return default
+    if engine == "remote" or not default.rivals:  # a provider may refuse a second spelling
+        return Edit({})
+    choice = clients_choice({place: _decoded(value) for place, value in stated.items()})
+    values = (item for edit in edits_for(choice, api, engine) for item in edit.values.items())
+    return Edit({place: value for place, value in values if place not in stated})
+
+
+def _decoded(value: object) -> object:
+    """Decode a client's value. One that is long or faulty stays as it is, for the engine to judge."""
+    if isinstance(value, msgspec.Raw) and len(value) <= _LONGEST_DECODED:
+        with suppress(ValueError, RecursionError, msgspec.MsgspecError):
+            return msgspec.json.decode(value)
+    return value
 
 
 def _find(members: Members, place: str) -> tuple[Members, str]:

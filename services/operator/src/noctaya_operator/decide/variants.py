@@ -6,6 +6,7 @@ It needs only the stored record and the replicas, so a refused service's table f
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -19,6 +20,7 @@ from noctaya_api.messages.variants import AdapterEntry, VariantEntry, VariantTab
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import Variant, VariantState, VariantStatus
 from noctaya_core.engine.adapters import AdapterSupport
+from noctaya_core.pod_template.merge import container_of
 from noctaya_core.update.states import FAILED
 from noctaya_core.variants import Engines, VariantsReport, report_variants
 
@@ -33,6 +35,7 @@ from noctaya_operator.plan.frontend import WITHOUT_VARIANTS, EngineInterface
 MAX_PARAMETER_BYTES: Final = 64 * 1024
 _MAX_BYTES_WITH_CAUSES: Final = 96 * 1024
 """All annotations of a gateway's Pod have 256 KiB, and a ConfigMap of an LLMGateway has 1 MiB."""
+_WITHOUT_END_TOKENS: Final = re.compile(r":v?0\.11\.[0-9]")
 _REFUSED: Final = "the service is refused; its condition Degraded says why"
 _NO_ROOM: Final = "the LLMGateway has no room for this service's variants; remove variants or parameters"
 
@@ -59,6 +62,8 @@ def decide_variants(
         if variant.adapter and variant.name in problems and variant.name not in own_names
     ]
     entries = (*report.table.variants, *refusing)
+    if not _gateways_read_end_tokens(facts):
+        entries = tuple(_with_adapter(entry, end_tokens={}) for entry in entries)
     had_adapters &= not any(entry.adapter for entry in entries)
     table = report.table.model_copy(update={"variants": entries, "had_adapters": had_adapters})
 
@@ -67,6 +72,13 @@ def decide_variants(
     for name, problem in problems.items():
         statuses[name] = VariantStatus(name=name, state=VariantState.FAILED, message=problem)
     return _within_limit(table), [statuses[variant.name] for variant in variants]
+
+
+def _gateways_read_end_tokens(facts: FrontendFacts) -> bool:
+    """A gateway of 0.11 would refuse the whole table for them."""
+    pods = (*facts.gateway_pods, *facts.membership.pods)
+    images = [container_of(pod, names.CONTAINER_GATEWAY).get("image") or "" for pod in pods]
+    return not any(map(_WITHOUT_END_TOKENS.search, (facts.plan.defaults.images.gateway, *images)))
 
 
 def _problems(variants: Sequence[Variant], own_names: set[str]) -> dict[str, str]:
@@ -158,7 +170,8 @@ def _with_folders_of(entry: VariantEntry, other: VariantEntry) -> VariantEntry:
     folders = tuple(dict.fromkeys((*entry.adapter.folders, *other.adapter.folders)))
     # The new base's replica is still to come.
     coming = entry.adapter.coming or bool(entry.adapter.folders)
-    return _with_adapter(entry, folders=folders, coming=coming)
+    end_tokens = entry.adapter.end_tokens | other.adapter.end_tokens
+    return _with_adapter(entry, end_tokens=end_tokens, folders=folders, coming=coming)
 
 
 def _within_limit(table: VariantTable) -> VariantTable:

@@ -14,7 +14,7 @@ from functools import cache, cached_property, lru_cache
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.messages.adapters import GGUF_FILE, folder_name
+from noctaya_api.messages.adapters import GGUF_FILE, NO_TRAITS, AdapterTraits, folder_name
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import AdapterSource
 from noctaya_core.adapter_verdicts import UNTRIED, Verdict
@@ -57,6 +57,7 @@ class Version:
     rank: int
     source: AdapterSource
     commit: str = ""
+    traits: AdapterTraits = NO_TRAITS
     presence: Presence = Presence.THERE
     setback: Setback | None = None
     is_withdrawn: bool = False
@@ -71,7 +72,9 @@ class Version:
     @property
     def for_engine(self) -> AdapterVersion:
         """What the engine's rules need of it."""
-        return AdapterVersion(folder=self.folder, digest=self.digest, rank=self.rank, file=GGUF_FILE)
+        return AdapterVersion(
+            folder=self.folder, digest=self.digest, rank=self.rank, file=GGUF_FILE, traits=self.traits
+        )
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -15,6 +15,7 @@ from noctaya_api.messages.adapters import (
     AdapterOrder,
     AdapterReport,
     AdapterResult,
+    AdapterTraits,
     Cause,
     Location,
     WantedAdapter,
@@ -149,7 +150,11 @@ class _Root:
         if self._order.base:
             self._check(adapter, self._base(self._order.base))
         result = AdapterResult(
-            name=name, digest=self._digest(adapter), rank=adapter.rank, commit=adapter.commit
+            name=name,
+            digest=self._digest(adapter),
+            rank=adapter.rank,
+            commit=adapter.commit,
+            traits=AdapterTraits.read(adapter.traits),
         )
         file = GGUF_FILE if self._order.engine == "llamacpp" else "adapter_model.safetensors"
         self._write(f"{result.folder}/{file}", File(adapter=adapter, base=self._order.base_name))

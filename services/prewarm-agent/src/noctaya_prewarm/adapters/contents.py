@@ -8,11 +8,13 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from noctaya_api.gguf_names import gguf_models, is_gguf, shards
-from noctaya_api.messages.adapters import GGUF_FILE, AdapterOrder, Cause
+from noctaya_api.messages.adapters import GGUF_FILE, MAX_MESSAGE, AdapterOrder, AdapterTraits, Cause
+from noctaya_service.weights import tensor_values
 from noctaya_service.weights.adapter_check import AdapterFault
-from noctaya_service.weights.adapter_files import CONFIG, WEIGHTS, peft_folders
+from noctaya_service.weights.adapter_files import CONFIG, TOKENIZER_FILES, WEIGHTS, peft_folders
+from noctaya_service.weights.adapter_tokenizer import caveats, own_end_tokens
 from noctaya_service.weights.checkpoint_modules import Checkpoint
-from noctaya_service.weights.gguf_adapter import check_gguf
+from noctaya_service.weights.gguf_adapter import check_gguf, readable_tensors
 from noctaya_service.weights.gguf_header import Header, Stream, read_header
 from noctaya_service.weights.listing_reader import MAX_CONFIG_BYTES, Tokenizer, parse_document, read_tokenizer
 from noctaya_service.weights.peft_adapter import check_tensors
@@ -20,7 +22,8 @@ from noctaya_service.weights.peft_config import check_config, served_config
 from noctaya_service.weights.safetensors_header import Tensor, read_tensors
 from noctaya_service.weights.shard_index import unindexed_weights
 
-from noctaya_prewarm.adapters.files import BLOCK, Files
+from noctaya_prewarm.adapters.files import Files
+from noctaya_prewarm.http.dial import printable
 from noctaya_prewarm.selection.patterns import enumeration
 
 _LLAMACPP: Final = "llamacpp"
@@ -44,6 +47,7 @@ class Checked:
     size: int
     config: bytes = b""
     """The adapter_config.json for the engine."""
+    needs: tuple[str, ...] = ()
 
 
 def read_base(files: Files, engine: str) -> Base:
@@ -64,7 +68,7 @@ def read_base(files: Files, engine: str) -> Base:
     for name in sorted(sizes.keys() - unused):
         if name.endswith(".safetensors") and not name.startswith(("consolidated", "adapter_")):
             tensors |= read(name, read_tensors)
-    checkpoint = Checkpoint(read("config.json", _object), tensors)
+    checkpoint = Checkpoint(read("config.json", _object), tensors, has_pooling="modules.json" in sizes)
     if not checkpoint.matrices:
         raise AdapterFault(Cause.BASE_UNREADABLE, "it has no safetensors in the format of Transformers")
     return Base(checkpoint=checkpoint, tokenizer=_tokenizer(files, folder))
@@ -101,24 +105,60 @@ def check_adapter(files: Files, order: AdapterOrder, base: Base, *, headers_only
         raise AdapterFault(Cause.UNSUPPORTED, message)
     tensors = _read(files, paths[WEIGHTS], read_tensors)
     is_zero = (lambda _: True) if headers_only else partial(_is_zero, files, paths[WEIGHTS])
-    targets = check_tensors(tensors, config, base.checkpoint, engine=order.engine, is_zero=is_zero)
-    served = served_config(document, engine=order.engine, base_name=order.base_name, targets=targets)
-    return Checked(rank=rank, size=files.sizes[paths[WEIGHTS]], config=json.dumps(served, indent=2).encode())
+    found = check_tensors(tensors, config, base.checkpoint, engine=order.engine, is_zero=is_zero)
+    if unmet := found.needs.intersection(order.lacks):
+        raise AdapterFault(Cause.UNSUPPORTED, order.lacks[min(unmet)])
+    served = served_config(document, engine=order.engine, base_name=order.base_name, targets=found.targets)
+    return Checked(
+        rank=rank,
+        size=files.sizes[paths[WEIGHTS]],
+        config=json.dumps(served, indent=2).encode(),
+        needs=tuple(sorted(found.needs)),
+    )
 
 
-def describe_choice(files: Files, paths: dict[str, str], base: Base) -> str:
+def check_numbers(copy: Files) -> None:
+    """Read all weights of a checked copy. An engine takes NaN, and then answers with empty text."""
+    if GGUF_FILE in copy.sizes:
+        path = GGUF_FILE
+        tensors = readable_tensors(_read(copy, path, read_header))
+    else:
+        path = WEIGHTS
+        tensors = _read(copy, path, read_tensors)
+    with copy.open(path) as stream:
+        for name in sorted(tensors, key=lambda name: tensors[name].start):
+            if not tensor_values.is_finite(stream, tensors[name]):
+                message = f"its {name} holds NaN or infinity, as after a training that diverged"
+                raise AdapterFault(Cause.DAMAGED, message)
+
+
+def read_traits(files: Files, paths: dict[str, str], base: Base, checked: Checked) -> AdapterTraits:
+    """Compare the tokenizer beside an adapter with the base's."""
+    if base.checkpoint is None or base.tokenizer == Tokenizer():
+        return AdapterTraits(needs=checked.needs)
+    own = _tokenizer(files, _folder_of(paths))
+    vocabulary = base.checkpoint.vocabulary
+    return AdapterTraits(
+        needs=checked.needs,
+        end_tokens=own_end_tokens(own, base.tokenizer, vocabulary),
+        caveat=printable("; ".join(caveats(own, base.tokenizer, vocabulary)), limit=MAX_MESSAGE),
+    )
+
+
+def describe_choice(paths: dict[str, str], traits: AdapterTraits) -> str:
     """Say which folder was taken, and what the engine ignores of the tokenizer there."""
-    if CONFIG not in paths:
-        return ""
-    folder = posixpath.dirname(paths[CONFIG])
-    notes = [f"it was taken from {folder}"] if folder else []
-    if base.tokenizer != Tokenizer():
-        own = _tokenizer(files, folder)
-        if own.chat_template not in {"", base.tokenizer.chat_template}:
-            notes.append("its chat template differs from the model's, which the engine uses")
-        if base.tokenizer.added and (added := sorted(own.added - base.tokenizer.added)):
-            notes.append(f"the model's tokenizer lacks its tokens {enumeration(added, limit=3)}")
-    return "; ".join(notes)
+    folder = _folder_of(paths)
+    return "; ".join(filter(None, (folder and f"it was taken from {folder}", traits.caveat)))
+
+
+def stamp_of(files: Files, paths: dict[str, str]) -> str:
+    """A text that changes with an adapter on a disk, and with the tokenizer beside it."""
+    beside = (posixpath.join(_folder_of(paths), name) for name in TOKENIZER_FILES)
+    return files.stamp((*paths.values(), *(path for path in beside if path in files.sizes)))
+
+
+def _folder_of(paths: dict[str, str]) -> str:
+    return posixpath.dirname(paths.get(CONFIG, ""))
 
 
 def _gguf_base(files: Files) -> Header:
@@ -167,6 +207,4 @@ def _object(stream: Stream, size: int) -> dict[str, Any]:
 
 def _is_zero(files: Files, path: str, tensor: Tensor) -> bool:
     with files.open(path) as stream:
-        stream.seek(tensor.start)
-        blocks = (stream.read(min(BLOCK, left)) for left in range(tensor.size, 0, -BLOCK))
-        return not any(block.strip(b"\0") for block in blocks)
+        return tensor_values.is_zero(stream, tensor)

@@ -16,7 +16,15 @@ from noctaya_service.weights.adapter_check import AdapterFault
 from noctaya_service.weights.adapter_files import CONFIG
 
 from noctaya_prewarm import errors
-from noctaya_prewarm.adapters.contents import Base, check_adapter, describe_choice, find_adapter
+from noctaya_prewarm.adapters.contents import (
+    Base,
+    check_adapter,
+    check_numbers,
+    describe_choice,
+    find_adapter,
+    read_traits,
+    stamp_of,
+)
 from noctaya_prewarm.adapters.files import Files, LocalFiles
 from noctaya_prewarm.adapters.locations import PATIENCE, is_local, open_files, run_for
 from noctaya_prewarm.adapters.store import Record, Store
@@ -100,7 +108,7 @@ class Delivery:
             return None
         if is_local(wanted.source):
             with open_files(self._run, wanted.source, self._reuse, scratch=None) as files:
-                if files.stamp(tuple(find_adapter(files, self._order.engine).values())) != record.stamp:
+                if stamp_of(files, find_adapter(files, self._order.engine)) != record.stamp:
                     return None
         return self._stored(record.result)
 
@@ -117,7 +125,8 @@ class Delivery:
             if fault.cause in {Cause.DAMAGED, Cause.NOT_AN_ADAPTER}:
                 return None
             raise
-        return result.model_copy(update={"rank": checked.rank, "size": checked.size})
+        traits = result.traits.model_copy(update={"needs": checked.needs})
+        return result.model_copy(update={"rank": checked.rank, "size": checked.size, "traits": traits})
 
     def _looks_whole(self, files: Files, result: AdapterResult) -> bool:
         sizes = [files.sizes[path] for path in find_adapter(files, self._order.engine).values()]
@@ -137,7 +146,10 @@ class Delivery:
             paths = find_adapter(files, self._order.engine)
             draft = self._copy(run, files, paths, scratch)
             # What counts is the check of our own copy, which nobody else can change.
-            checked = check_adapter(LocalFiles.at(draft), self._order, self._base)
+            copy = LocalFiles.at(draft)
+            checked = check_adapter(copy, self._order, self._base)
+            check_numbers(copy)
+            traits = read_traits(files, paths, self._base, checked)
             if checked.config:
                 write_synced(draft / CONFIG, checked.config)
             result = AdapterResult(
@@ -146,7 +158,8 @@ class Delivery:
                 rank=checked.rank,
                 size=checked.size,
                 commit=files.commit,
-                message=printable(describe_choice(files, paths, self._base), limit=MAX_MESSAGE),
+                traits=traits,
+                message=printable(describe_choice(paths, traits), limit=MAX_MESSAGE),
             )
             if wanted.digest not in {"", result.digest}:
                 raise AdapterFault(
@@ -154,7 +167,7 @@ class Delivery:
                 )
             run.check()
             self._store.publish(draft, result.folder)
-            stamp = files.stamp(tuple(paths.values()))
+            stamp = stamp_of(files, paths)
             self._store.remember(Record(result=result, origin=_origin(wanted), stamp=stamp))
             return result
 

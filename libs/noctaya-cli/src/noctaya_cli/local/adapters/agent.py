@@ -60,6 +60,7 @@ async def bring_adapters(
         base_name=base.support.base_name,
         base=base.location,
         max_rank=base.support.stated_rank,
+        lacks=dict(base.support.lacks),
         adapters=tuple(adapters),
     )
     command = [*AGENT_COMMAND, "adapters", f"--root={base.directory}", *find_hub_cache(os.environ).arguments]

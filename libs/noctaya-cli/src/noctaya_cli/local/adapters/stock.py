@@ -72,8 +72,8 @@ class _Adapter:
     def take(self, found: agent.AdapterResult) -> None:
         versions = self.result.versions
         if good := (found.previous if found.cause else found):
-            new = AdapterVersion(folder=good.folder, digest=good.digest, rank=good.rank, file=agent.GGUF_FILE)
-            versions = tuple(dict.fromkeys((new, *versions)))
+            new = AdapterVersion(folder=good.folder, digest=good.digest, rank=good.rank, traits=good.traits)
+            versions = (new, *(each for each in versions if each.folder != new.folder))
         self.result = AdapterResult(
             versions=versions,
             is_pending=found.cause is agent.Cause.CHANGING,

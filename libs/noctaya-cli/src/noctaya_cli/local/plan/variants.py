@@ -12,6 +12,7 @@ from noctaya_api.model_source import ModelSourceError, Scheme
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_delivery import InlineSource
+from noctaya_core.engine.adapter_limits import unmet_needs
 from noctaya_core.engine.adapters import AdapterSupport, EngineAdapters
 from noctaya_core.engine.late_adapters import Process
 from noctaya_core.engine.settings import Option
@@ -84,12 +85,14 @@ def _plan_base(
     family, location = Family(plan.family), _locate_base(plan, service, here)
     if Path(plan.container.command[0]).name in CONTAINER_PROGRAMS:
         support = replace(support, obstacle=_IN_CONTAINER)
+    version = (here.build or installed_build(family, os.environ)).version
+    support = replace(support, lacks=unmet_needs(family, _process(plan.container).engine_line, version))
     identity = [_owner(plan, service, here), plan.name, family, location.uri, support.base_name]
     return AdapterBase(
         directory=cache_directory() / f"adapters-{short_digest(identity, 16)}",
         location=location,
         family=family,
-        version=(here.build or installed_build(family, os.environ)).version,
+        version=version,
         support=support,
     )
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from noctaya_api.gguf_names import is_gguf, shards
-from noctaya_service.weights.adapter_files import CONFIG, WEIGHTS
+from noctaya_service.weights.adapter_files import CONFIG, TOKENIZER_FILES, WEIGHTS
 
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.on_disk.local_listing import list_path
@@ -138,7 +138,7 @@ def _adapter_stamps(path: str, *, depth: int) -> dict[str, FileStamp]:
                 is_checkpoint = name.startswith("checkpoint-")
                 if depth and not (is_checkpoint and CONFIG in entries):
                     stamps |= _adapter_stamps(entry.path, depth=depth - 1)
-            elif name.startswith("adapter_") or is_gguf(name):
+            elif name.startswith("adapter_") or name in TOKENIZER_FILES or is_gguf(name):
                 found = entry.stat()
                 stamps[entry.path] = FileStamp(found.st_ino, found.st_mtime_ns, found.st_size)
     return stamps

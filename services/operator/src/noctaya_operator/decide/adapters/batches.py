@@ -73,7 +73,12 @@ def with_result(base: Base, task: Task, result: AdapterResult, *, serves: bool, 
     setback = None
     if result.digest:
         new = Version(
-            name=task.name, digest=result.digest, rank=result.rank, source=task.source, commit=result.commit
+            name=task.name,
+            digest=result.digest,
+            rank=result.rank,
+            source=task.source,
+            commit=result.commit,
+            traits=result.traits,
         )
         # The same files stay proven, but their owner has asked for another try of refused ones.
         if any(each.verdict.has_answered and each.folder == new.folder for each in base.versions):
