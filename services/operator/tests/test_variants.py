@@ -212,6 +212,12 @@ async def test_a_version_that_needs_a_flag_answers_once_the_engine_has_it() -> N
         assert flag in world.variants()["sql"]["message"]
         await assert_answers(world, sql=SQL)
 
+        await world.change(runtime={"argsOverride": [flag, "--max-modle-len"]})
+        await world.settle(300)
+        assert world.status()["update"]["state"] == "RolledBack"
+        assert states(world) == {"sql": "Failed"}
+        await assert_answers(world, sql=SQL)
+
         await world.change(runtime={"argsOverride": [flag]})
         await world.settle(300)
         await assert_answers(world, sql=retrained)

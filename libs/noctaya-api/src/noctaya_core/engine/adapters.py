@@ -55,6 +55,10 @@ class EngineAdapters:
         """Those that it names. An engine that loads on demand names none."""
         return frozenset(version.folder for version in self.versions or ())
 
+    def lacks_others_than(self, needs: Iterable[str]) -> bool:
+        """Tell whether it is known to be for another version or other flags. Records of 0.11 don't say."""
+        return bool(self.lacks) and set(self.lacks) != set(needs)
+
     def applies(self, version: AdapterVersion) -> bool:
         """Tell whether this engine can answer with a version."""
         if self.versions is None:

@@ -92,13 +92,16 @@ class Launch:
 
     base: str
     adapters: EngineAdapters
+    is_twin: bool = False
+    """Whether another launch differed only in what its engine lacks, so that the ID must show that too."""
 
     @cached_property
     def id(self) -> str:
         """The name by which Pods and the last good revision refer to it."""
         versions = self.adapters.versions
         folders = None if versions is None else [version.folder for version in versions]
-        return short_hash([self.base, self.adapters.rank, folders])
+        lacks = [self.adapters.lacks] if self.is_twin else []
+        return short_hash([self.base, self.adapters.rank, folders, *lacks])
 
     def applies(self, version: Version) -> bool:
         """Tell whether such a replica can answer with a version."""
@@ -163,6 +166,13 @@ class AdapterRecord:
     bases: dict[str, Base] = field(default_factory=dict)
     launches: dict[str, Launch] = field(default_factory=dict)
     batch: Batch | None = None
+
+    def launch_for(self, base: str, adapters: EngineAdapters) -> Launch:
+        """Make a launch that doesn't replace one for other flags, whose replicas may still serve."""
+        plain = Launch(base=base, adapters=adapters)
+        twin = Launch(base=base, adapters=adapters, is_twin=True)
+        is_taken = self.launches.get(plain.id, plain).adapters.lacks_others_than(adapters.lacks)
+        return twin if is_taken or twin.id in self.launches else plain
 
     def versions_of(self, launch: Launch) -> list[Version]:
         """List the folders that such a replica needs, without those that can't be had."""

@@ -38,6 +38,8 @@ class AdapterPlan:
     requests: Mapping[str, Task]
     """The checks that the spec asks for, by the variant's name."""
     requests_id: str
+    lacks: tuple[str, ...]
+    """The needs of adapters that this revision's engine doesn't meet."""
     launch: Launch | None
     versions: tuple[Version, ...]
     """The folders that a replica needs."""
@@ -45,6 +47,8 @@ class AdapterPlan:
     @property
     def is_settled(self) -> bool:
         """Whether each adapter has had its first check, so that `launch` is not about to change."""
+        if self.launch and self.launch.adapters.lacks_others_than(self.lacks):
+            return False
         return not self.requests or self.base.settled == self.requests_id
 
     @property
@@ -95,6 +99,7 @@ def plan_adapters(
         requests_id=short_hash(
             [support.stated_rank, {name: task.request for name, task in requests.items()}]
         ),
+        lacks=tuple(support.lacks),
         launch=launch,
         versions=tuple(record.versions_of(launch)) if launch else (),
     )

@@ -32,7 +32,7 @@ from noctaya_operator.intent.jobs import brings
 from noctaya_operator.judge.adapters import batch_results, job_of, loaded_replicas, start_deadline
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, uid_of
 from noctaya_operator.kube.pods import container_status, state_of, template_of
-from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Batch, Launch, Presence, Task, launch_id
+from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Batch, Presence, Task, launch_id
 from noctaya_operator.plan.adapters import AdapterPlan, results_of
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.hashes import short_hash
@@ -195,7 +195,7 @@ def _with_revision(
     )
     base = replace(base, launch="", settled=adapters.requests_id)
     if wanted is not None:
-        launch = Launch(base=key, adapters=wanted)
+        launch = record.launch_for(key, wanted)
         base = replace(base, launch=launch.id)
         record = replace(record, launches=record.launches | {launch.id: launch})
     return _with_base(record, key, base)
