@@ -63,6 +63,7 @@ def test_noctaya_takes_every_profile(folder: str, tmp_path: Path) -> None:
     result = CliRunner().invoke(app, ["validate", str(REPOSITORY / folder)], env={"HOME": str(tmp_path)})
     assert result.exit_code == 0, result.output
     assert "LLMService" in result.output
+    assert "is not replaced" not in result.output
 
 
 @pytest.mark.parametrize("place", WRITTEN_OUT)
@@ -80,6 +81,7 @@ def test_the_manifest_of_the_readme_is_complete(tmp_path: Path) -> None:
     result = CliRunner().invoke(app, ["validate", str(written)], env={"HOME": str(tmp_path)})
     assert result.exit_code == 0, result.output
     assert "LLMService/qwen: the engine serves qwen" in result.output
+    assert "warning" not in result.output
     _runtime, service = yaml.safe_load_all(manifest)
     assert service["spec"]["updatePolicy"] == "Rollback", "the README promises a rollback"
 

@@ -100,3 +100,24 @@ def test_a_bad_edit_is_rolled_back_and_each_export_is_served(noctaya: Path, tmp_
                 copy.write(content[half:])
                 wait_for_export(3)
         assert count("replica_exited") == 1
+
+
+@pytest.mark.release
+def test_a_chat_template_that_fails_is_rolled_back(noctaya: Path, tmp_path: Path) -> None:
+    (tmp_path / "chat.gguf").symlink_to(ensure_model(MODELS[MAIN]) / GGUF)
+    # llama-server tries a template before it starts, so this one fails only for the probe's text.
+    template = tmp_path / "broken.jinja"
+    template.write_text(
+        "{% if messages|length == 1 and messages[0].content == 'Hello' %}"
+        "{{ raise_exception('no') }}{% endif %}"
+        "{% for each in messages %}{{ each.content }}{% endfor %}"
+    )
+    file = tmp_path / "models.yaml"
+    file.write_text(FILE % "")
+    with serving(noctaya, tmp_path, "llama-server", "models.yaml") as http:
+        assert "Paris" in ask(http, "chat")
+        with traffic(http):
+            file.write_text(FILE % f"--chat-template-file, {template}")
+            events = tmp_path / "events"
+            until(lambda: "test request to /v1/chat/completions" in events.read_text(), within=120)
+        assert "Paris" in ask(http, "chat")

@@ -8,7 +8,7 @@ from pathlib import Path
 import httpx
 import pytest
 from noctaya_api.gateway_services import parse_service_list
-from noctaya_api.messages.probe import FILE_SUFFIX, Finding, Mode, Outcome, ProbeNotice, Replica
+from noctaya_api.messages.probe import ANY_PATH, FILE_SUFFIX, Finding, Mode, Outcome, ProbeNotice, Replica
 from noctaya_api.v1alpha1.task import Task
 from noctaya_engine_contract.one_command import environment_of
 from noctaya_kit import Child, free_ports, until
@@ -28,7 +28,6 @@ pytestmark = pytest.mark.xdist_group("others")
 
 HOST = "127.0.0.1"
 KEY = "the-key-of-the-engine"
-ANSWERED = Finding(outcome=Outcome.ANSWERED, status=200)
 
 
 class Bench:
@@ -57,10 +56,12 @@ class Bench:
     def llama_server(self, model: Path, *flags: str) -> Child:
         return self.run("llama-server", "-m", model, "--port", str(self.port), "-c", "512", *flags)
 
-    def probe(self, task: Task | None) -> Finding:
+    def probe(self, task: Task | None, baseline: str = "") -> Finding:
         """Have the engine probed. The notice calls it ready, so the first tries meet one that still loads."""
         replica = Replica(id="pod", host=HOST, port=self.port, ready=True)
-        notice = ProbeNotice(id=str(task), mode=Mode.PROVE, model="model", task=task, replicas=(replica,))
+        notice = ProbeNotice(
+            id=str(task), mode=Mode.PROVE, model="model", task=task, baseline=baseline, replicas=(replica,)
+        )
         (self.home / "next").write_text(notice.text())
         (self.home / "next").replace(self.home / f"running{FILE_SUFFIX}")
         self._gateway.await_ready(lambda: self.http.get("/healthz"))
@@ -97,8 +98,8 @@ def test_llama_server_answers_whether_or_not_the_task_is_known(
     bench: Bench, model: str, flag: str, task: Task
 ) -> None:
     engine = bench.llama_server(ensure_model(model) / GGUF, flag, "--api-key", KEY)
-    assert bench.probe(task) == ANSWERED
-    assert bench.probe(None) == ANSWERED
+    assert bench.probe(task).outcome is Outcome.ANSWERED
+    assert bench.probe(None).outcome is Outcome.ANSWERED
     engine.check_running()
 
 
@@ -106,7 +107,7 @@ def test_llama_server_answers_whether_or_not_the_task_is_known(
 def test_a_model_without_a_chat_template_answers_and_a_route_that_is_off_refuses(bench: Bench) -> None:
     write_shallow_model(bench.home / "base.gguf")
     bench.llama_server(bench.home / "base.gguf")
-    assert bench.probe(Task.GENERATE) == ANSWERED
+    assert bench.probe(Task.GENERATE).outcome is Outcome.ANSWERED
     assert bench.probe(Task.EMBED) == Finding(outcome=Outcome.REFUSED, status=501)
 
 
@@ -117,10 +118,16 @@ def test_an_engine_with_a_key_that_the_gateway_lacks_refuses(bench: Bench) -> No
 
 
 @pytest.mark.release
+def test_an_embedder_without_pooling_fails_against_its_predecessor(bench: Bench) -> None:
+    bench.llama_server(ensure_model(EMBEDDER) / GGUF, "--embeddings", "--pooling", "none")
+    assert bench.probe(Task.EMBED, ANY_PATH).missed == {"/v1/embeddings": 400}
+
+
+@pytest.mark.release
 def test_whisper_answers(bench: Bench) -> None:
     flags = f"--port {bench.port} --inference-path /v1/audio/transcriptions --threads 1 --audio-ctx 256"
     bench.run("whisper-server", "-m", ensure_model(TRANSCRIBER) / GGML, *flags.split(), OMP_NUM_THREADS="1")
-    assert bench.probe(None) == ANSWERED
+    assert bench.probe(None).outcome is Outcome.ANSWERED
 
 
 @pytest.mark.release

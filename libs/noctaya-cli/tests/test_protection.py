@@ -68,7 +68,7 @@ def test_a_public_service_gets_no_keys_and_no_warning(
     assert [name for name, plan in found.items() if plan.endpoint.api_key_file] == ["qwen", "phi"]
     assert not any(plan.warning for plan in found.values())
     output = validate(manifest(tmp_path, *changes)).stdout
-    assert "warning" not in output
+    assert not [line for line in output.splitlines() if "warning" in line and "is not replaced" not in line]
     assert "pvc://models/llama, 0 to 1 replicas, public" in output
 
 

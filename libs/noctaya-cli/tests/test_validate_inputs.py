@@ -110,8 +110,17 @@ SPREAD = "cache: {strategy: PerReplica}, "
 def test_likely_mistakes_get_a_warning(tmp_path: Path, arguments: list[str], spec: str, warning: str) -> None:
     done = validated(tmp_path, arguments=[MODEL, *arguments], spec=spec)
     warnings = [line for line in done.stdout.splitlines() if ": warning: " in line]
+    warnings = [line for line in warnings if "is not replaced" not in line]
     assert done.exit_code == 0, done.output
     assert [warning in line for line in warnings] == [True] * bool(warning), warnings
+
+
+@pytest.mark.parametrize("spec", ["", "endpoint: {stallTimeout: 0s}, "])
+def test_missing_settings_against_a_frozen_engine_get_a_warning(tmp_path: Path, spec: str) -> None:
+    done = validated(tmp_path, arguments=[MODEL], spec=spec)
+    assert done.exit_code == 0
+    assert "warning: the runtime engine has no health.liveness" in done.stdout
+    assert ("warning: spec.endpoint.stallTimeout is not set" in done.stdout) == (not spec)
 
 
 @pytest.mark.parametrize(

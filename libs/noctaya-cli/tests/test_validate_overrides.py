@@ -31,5 +31,5 @@ def test_the_warning_names_the_setting(
     file.write_text(yaml.safe_dump_all({"apiVersion": names.API_VERSION, **each} for each in objects))
     report = validate([file])
     assert not report.problems
-    (line,) = (line for line in report.summary if ": warning: " in line)
+    (line,) = (line for line in report.summary if ": warning: " in line and "stallTimeout" not in line)
     assert warning in line

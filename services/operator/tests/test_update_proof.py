@@ -170,3 +170,25 @@ async def test_requests_hear_of_a_failed_update_of_an_awake_model():
         await world.change(runtime={"argsOverride": ["--api-key=new", "--max-modle-len"]})
         await reaches(world, "Failed")
         assert (await world.ask(patience=5 * MINUTE)).status == 503
+
+
+@simulated
+async def test_a_refusal_that_both_revisions_share_is_compared_only_once():
+    async with served_despite(Defect.REFUSES_THE_PROBE) as world:
+        for image in (NEW, OLD):
+            await world.until(lambda: not world.replicas())
+            world.state.journal.starts.clear()
+            await world.change_runtime(container={"image": image})
+            assert (await world.ask()).ok
+            await reaches(world, "Verified", within=5 * MINUTE)
+        assert len(world.state.journal.starts) == 1
+
+
+@pytest.mark.parametrize(("task", "state"), [(None, "RolledBack"), ("embed", "Verified")])
+@simulated
+async def test_a_new_refusal_fails_an_update_unless_the_task_has_changed(task, state):
+    async with served(scaling=ALWAYS_AWAKE) as world:
+        world.outside.sources["hf://org/new"] = Weights(defect=Defect.REFUSES_THE_PROBE)
+        await world.change(model={"source": {"uri": "hf://org/new"}, "task": task})
+        await world.settle(4 * MINUTE)
+        assert world.update()["state"] == state

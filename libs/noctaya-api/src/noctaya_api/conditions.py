@@ -160,6 +160,7 @@ class ObservationReason(StrEnum):
     STREAM_SILENT = "StreamSilent"
     KEY_FILE_UNREADABLE = "KeyFileUnreadable"
     START_FAILED = "StartFailed"
+    SLOW_LOAD = "SlowLoad"
     SCHEDULING_DELAYED = "SchedulingDelayed"
     WAITING_FOR_ADMISSION = "WaitingForAdmission"
     WAITING_FOR_NODE = "WaitingForNode"
@@ -175,6 +176,7 @@ class ObservationReason(StrEnum):
 
 _SOFT = frozenset(
     {
+        ObservationReason.SLOW_LOAD,
         ObservationReason.SCHEDULING_DELAYED,
         ObservationReason.WAITING_FOR_ADMISSION,
         ObservationReason.WAITING_FOR_NODE,

@@ -28,6 +28,7 @@ from noctaya_cli.manifests.gateway_validation import (
 )
 from noctaya_cli.manifests.mistakes import likely_mistakes, one_node_notes, service_mistakes
 from noctaya_cli.manifests.pod_template import resolve_templates
+from noctaya_cli.manifests.recovery import recovery_notes
 from noctaya_cli.manifests.rendering import (
     PlanError,
     resolve_engine,
@@ -149,6 +150,11 @@ def _describe_variants(service: LLMService, manifests: Manifests) -> Iterator[st
     return (f"{subject_of(service)}: {line}" for line in variant_lines(parameters, engine))
 
 
+def _recovery_warnings(service: LLMService, manifests: Manifests) -> Iterator[str]:
+    runtime = resolve_runtime(service, manifests.runtimes) if manifests.runtimes else None
+    return (f"{subject_of(service)}: {each}" for each in recovery_notes(service.spec.manifest(), runtime))
+
+
 def _program_warnings(file: ModelsFile) -> list[str]:
     """Name each `program` that is missing. That is no error, since the file may be for another machine."""
     warnings = []
@@ -230,6 +236,7 @@ def _validate_manifests(paths: list[Path], *, recursive: bool) -> Report:
             summary += describe_service(service, manifests)
             summary += (f"{subject_of(service)}: note: {text}" for text in one_node_notes(service))
             summary += _describe_variants(service, manifests)
+            summary += _recovery_warnings(service, manifests)
             summary += describe_schedules(service, datetime.now(UTC))
             problems += [error.located(manifests.places) for error in standby_errors(service, manifests)]
         except PlanError as error:

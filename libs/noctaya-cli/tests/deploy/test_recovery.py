@@ -9,6 +9,7 @@ from .conftest import Deploy
 from .store import OWN_SERVICES, RUNTIMES, SERVICE, Store
 
 NOTE = "has no health.liveness, so a frozen engine is not replaced"
+NO_LIMIT = "warning: spec.endpoint.stallTimeout is not set"
 
 
 @pytest.fixture
@@ -39,10 +40,13 @@ def test_a_new_service_gets_a_liveness_probe_and_a_stall_timeout(
 
 @pytest.mark.usefixtures("older")
 def test_a_second_run_restarts_no_engine_and_says_what_is_missing(api: Store, deploy: Deploy) -> None:
-    assert NOTE in deploy().stdout
+    said = deploy().stdout
+    assert NOTE in said
+    assert NO_LIMIT in said
     assert api.writes == []
     moved = deploy("--gateway=models").stdout
     assert NOTE in moved
+    assert NO_LIMIT not in moved
     assert "updated LLMService qwen3-8b: metadata.labels.gateway, spec.endpoint.stallTimeout\n" in moved
 
 
@@ -50,7 +54,9 @@ def test_a_second_run_restarts_no_engine_and_says_what_is_missing(api: Store, de
 def test_the_limits_of_the_user_stay(api: Store, deploy: Deploy) -> None:
     api.objects[SERVICE]["spec"]["endpoint"] = {"stallTimeout": "1h", "maxQueue": 7}
     for length in (8192, 4096):
-        assert deploy(f"--context-length={length}").exit_code == 0
+        result = deploy(f"--context-length={length}")
+        assert result.exit_code == 0
+        assert NO_LIMIT not in result.stdout
         assert api.objects[SERVICE]["spec"]["endpoint"] == {"stallTimeout": "1h", "maxQueue": 7}
 
 
@@ -68,4 +74,6 @@ def test_an_unchanged_model_of_a_file_gets_the_note_too(api: Store, apply: Deplo
     assert NOTE not in apply(text).stdout
     (runtime,) = api.collections[RUNTIMES]
     del runtime["spec"]["health"]["liveness"]
-    assert f"chat: note: the runtime {runtime['metadata']['name']} {NOTE}" in apply(text).stdout
+    assert f"chat: warning: the runtime {runtime['metadata']['name']} {NOTE}" in apply(text).stdout
+    del api.objects[f"{OWN_SERVICES}/chat"]["spec"]["endpoint"]["stallTimeout"]
+    assert NO_LIMIT in apply(text).stdout

@@ -46,6 +46,7 @@ class Build(StrEnum):
     DIES_AT_A_REQUEST = "dies-at-a-request"
     NEVER_ANSWERS = "never-answers"
     REFUSES_THE_PROBE = "refuses-the-probe"
+    FAILS_CHATS = "fails-chats"
     FAILS_THE_PROBE = "fails-the-probe"
     DROPS_THE_PROBE = "drops-the-probe"
 
@@ -213,6 +214,8 @@ class LlamaServer(Engine):
                 connection.reply(500, {"error": {"message": "Compute error"}})
             case Build.REFUSES_THE_PROBE if "max_tokens" in request:
                 connection.reply(400, {"error": {"message": "Unsupported parameter: max_tokens"}})
+            case Build.FAILS_CHATS if "prompt" not in request:
+                connection.reply(500, {"error": {"message": "the chat template is broken"}})
             case Build.FAILS_THE_PROBE if "max_tokens" in request:
                 connection.reply(500, {"error": {"message": "KeyError: max_tokens"}})
             case Build.DROPS_THE_PROBE if "max_tokens" in request:

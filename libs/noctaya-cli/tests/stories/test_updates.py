@@ -4,8 +4,10 @@ import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime
 
 import pytest
+from noctaya_cli.views.explain import Explanation, draw_explanation
 from noctaya_cli.views.service_view import ServiceView
 from noctaya_kit.simulation.processes import simulated
 
@@ -138,10 +140,38 @@ async def test_after_unlike_failures_of_the_probe_the_next_try_goes_without_it()
         assert (await view(stage)).update.state == "Verified"
 
 
+@pytest.mark.parametrize("build", [Build.FAILS_CHATS, Build.REFUSES_THE_PROBE])
 @simulated
-async def test_an_edit_that_refuses_the_probe_is_unconfirmed_until_it_answers() -> None:
-    async with served(minReplicas=1) as stage:
-        await stage.edit("small", program(Build.REFUSES_THE_PROBE))
+async def test_an_edit_must_answer_what_the_sleeping_previous_settings_answer(build: Build) -> None:
+    async with served(sleepAfter="1m") as stage:
+        await asyncio.sleep(300)
+        assert await answers_after(stage, program(build))
+        update = (await view(stage)).update
+        assert update.is_rolled_back
+        assert "/v1/chat/completions" in update.message
+
+
+@simulated
+async def test_a_load_that_hangs_is_reported_and_left_running() -> None:
+    async with served(updatePolicy="Replace", minReplicas=1) as stage:
+        await stage.edit("small", program(Build.NEVER_LOADS))
+        await asyncio.sleep(100)
+        assert not (await view(stage)).problems
+        engines = stage.engines("small")
+        await asyncio.sleep(60)
+        slow = await view(stage)
+        assert (slow.state, slow.problem.reason) == ("starting", "SlowLoad")
+        page = "\n".join(draw_explanation(Explanation(service=slow, now=datetime.now(UTC)), width=200))
+        assert "which usually takes" in page
+        assert "noctaya stop small --now" in page
+        assert "Nothing is wrong" not in page
+        assert stage.engines("small") == engines
+
+
+@simulated
+async def test_an_edit_that_refuses_the_probe_as_before_is_unconfirmed_until_it_answers() -> None:
+    async with served(minReplicas=1, **program(Build.REFUSES_THE_PROBE)) as stage:
+        await stage.edit("small", {"args": "--temp 0.5"})
         await asyncio.sleep(30)
         update = (await view(stage)).update
         assert update.word == "unconfirmed"

@@ -6,7 +6,7 @@ from email import message_from_bytes
 from typing import Any
 
 import pytest
-from noctaya_api.messages.probe import BROKEN, Finding, Mode, Outcome, ProbeNotice, Replica
+from noctaya_api.messages.probe import ANY_PATH, BROKEN, Finding, Mode, Outcome, ProbeNotice, Replica
 from noctaya_api.messages.turns import STALE_SECONDS
 from noctaya_api.v1alpha1.task import Task
 from noctaya_gateway.backends.balancer import Access, Address, Balancer
@@ -15,6 +15,7 @@ from noctaya_gateway.proof.rules import BAR_SECONDS, SKIP_SECONDS, Condition, Pr
 
 OLD, NEW, UNNAMED = (Address(f"10.0.0.{number}", 8000) for number in (1, 2, 3))
 HOLD = 600
+CHAT = "/v1/chat/completions"
 
 
 class Trial:
@@ -76,9 +77,32 @@ def test_g24_outcomes(task: Task | None, statuses: list[int | None], outcome: Ou
     for each in statuses:
         assert (trial.access(), trial.access(OLD)) == (Access.CLOSED, Access.OPEN)
         trial.respond(each)
-    assert trial.findings == {"pod": Finding(outcome=outcome, status=status)}
+    assert (trial.outcome, trial.findings["pod"].status) == (outcome, status)
     assert trial.access() is (Access.CLOSED if outcome is Outcome.FAILED else Access.OPEN)
     assert not trial.due()
+
+
+@pytest.mark.parametrize(
+    ("task", "baseline", "statuses", "missed"),
+    [
+        pytest.param(Task.GENERATE, CHAT, [500, 200], {CHAT: 500}, id="broken template"),
+        pytest.param(Task.GENERATE, CHAT, [404, 404], {CHAT: 404}, id="lost route"),
+        pytest.param(None, ANY_PATH, [400, 200], {CHAT: 400}, id="first update"),
+        pytest.param(Task.EMBED, ANY_PATH, [400], {"/v1/embeddings": 400}, id="no pooling"),
+        pytest.param(Task.GENERATE, "/v1/completions", [400, 200], {}, id="never had a template"),
+        pytest.param(Task.GENERATE, CHAT, [401, 401], {}, id="new key"),
+        pytest.param(None, CHAT, [500, 500, 200], {}, id="new task"),
+        pytest.param(Task.GENERATE, ANY_PATH, [404, 405], {}, id="own API"),
+    ],
+)
+def test_g24_a_replica_must_answer_what_the_last_good_revision_answers(
+    task: Task | None, baseline: str, statuses: list[int], missed: dict[str, int]
+) -> None:
+    trial = Trial(task=task, baseline=baseline)
+    trial.respond(*statuses)
+    assert trial.findings["pod"].missed == missed
+    assert (trial.outcome is Outcome.FAILED) == bool(missed)
+    assert trial.access() is (Access.CLOSED if missed else Access.OPEN)
 
 
 def test_g24_an_engine_that_stays_down_after_an_error_has_failed() -> None:

@@ -21,6 +21,8 @@ class Defect(Enum):
     NEVER_LOADS = auto()
     DIES_AT_A_REQUEST = auto()
     ANSWERS_500 = auto()
+    FAILS_CHATS = auto()
+    REFUSES_THE_PROBE = auto()
     FAILS_THE_PROBE = auto()
     IGNORES_THE_PROBE = auto()
     NEVER_ANSWERS = auto()
@@ -88,6 +90,8 @@ def _images() -> dict[str, Image]:
         "example.com/engine:crashes": Image(defect=Defect.CRASHES_AT_START),
         "example.com/engine:hangs": Image(defect=Defect.NEVER_LOADS),
         "example.com/engine:500": Image(defect=Defect.ANSWERS_500),
+        "example.com/engine:fails-chats": Image(defect=Defect.FAILS_CHATS),
+        "example.com/engine:refuses-probes": Image(defect=Defect.REFUSES_THE_PROBE),
         "example.com/engine:fails-probes": Image(defect=Defect.FAILS_THE_PROBE),
         "example.com/engine:ignores-probes": Image(defect=Defect.IGNORES_THE_PROBE),
         "example.com/engine:mute": Image(defect=Defect.NEVER_ANSWERS),

@@ -13,10 +13,11 @@ from noctaya_cli.deploy.new_weights import with_larger_cache, with_new_weights
 from noctaya_cli.deploy.ownership import PRELOADED, annotations_of, has_new_source, record_of
 from noctaya_cli.deploy.run import Run
 from noctaya_cli.errors import OptionError
+from noctaya_cli.manifests.recovery import recovery_notes
 from noctaya_cli.models.settings.declared import CLUSTER_SETTINGS, FILE_SETTINGS
 from noctaya_cli.planner.engines import may_share_memory
 from noctaya_cli.planner.manifests import idle_times
-from noctaya_cli.planner.notes import not_resized, recovery_notes
+from noctaya_cli.planner.notes import not_resized
 from noctaya_cli.planner.planning import Plan, PlannedModel, plan
 from noctaya_cli.planner.rented import stored_warnings
 from noctaya_cli.planner.spec import ModelSpec
@@ -111,8 +112,8 @@ def plan_changes(
 
 def unchanged_notes(spec: ModelSpec, live: Object, target: Target) -> Iterator[str]:
     """Say what is wrong with a service that stays as it is, and so gets no notes from the planner."""
-    if engine := target.engine(value_at(live, "spec.runtime.name", "")):
-        yield from (f"{each.level}: {each.text}" for each in recovery_notes(live, engine.runtime))
+    engine = target.engine(value_at(live, "spec.runtime.name", ""))
+    yield from map(str, recovery_notes(live["spec"], engine.runtime if engine else None))
     yield from map(str, stored_warnings(spec, live, target))
     yield from map(str, file_warnings(spec))
 

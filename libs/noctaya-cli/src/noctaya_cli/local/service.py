@@ -375,6 +375,7 @@ class LocalService:
             replica_names=tuple(self.logs),
             pids=tuple(each.pid for each in self.replicas.replicas if each.pid is not None),
             without_room=without_room,
+            load_seconds={each.name: each.load_seconds for each in live},
             routed=self._routed,
             keep=self._clock.override.keep,
             stop=self._stopper.state,

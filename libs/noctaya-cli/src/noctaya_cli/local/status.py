@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from noctaya_api import names
-from noctaya_api.conditions import ConditionType, KeepReason, Phase, Reason, StepReason
+from noctaya_api.conditions import ConditionType, KeepReason, ObservationReason, Phase, Reason, StepReason
 from noctaya_api.duration import format_duration
 from noctaya_api.gateway_services import ListedService, ListedStandby
 from noctaya_api.keep import Keep, time_text
@@ -18,6 +18,7 @@ from noctaya_api.messages.standby import SupervisorState
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.llmservice_status import (
     ActivationOutcome,
+    ActivationRecord,
     PrewarmState,
     PrewarmStatus,
     StandbyState,
@@ -27,8 +28,10 @@ from noctaya_api.v1alpha1.llmservice_status import (
 from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
 from noctaya_api.v1alpha1.llmservice_variants import VariantStatus
 from noctaya_core.activation_timeline import swap_fields, wake_record
+from noctaya_core.engine.slow_load import SHORTEST_SLOW_LOAD, usual_load
 from noctaya_core.engine.tasks import stated_task
 from noctaya_core.turns.messages import CALLED_OFF
+from noctaya_core.update.states import PENDING
 from noctaya_service.demand.need import LOAD
 from pydantic.alias_generators import to_camel
 
@@ -109,6 +112,8 @@ class ServiceStatus:
     replica_names: tuple[str, ...] = ()
     """Of those that are not gone."""
     pids: tuple[int, ...] = ()
+    load_seconds: Mapping[str, float] = field(default_factory=dict)
+    """For how long each live replica has been loading."""
     without_room: int = 0
     """Further replicas that the load needs, and for which no accelerator or memory is free."""
     keep: Keep | None = None
@@ -305,8 +310,22 @@ def _conditions(status: ServiceStatus) -> Iterator[dict[str, str]]:
         yield _condition(ConditionType.DEGRADED, True, trouble.reason, trouble.message)
     elif status.reason and status.turn is None and not (status.standby and status.standby.message):
         yield _condition(ConditionType.READY, False, Reason.PENDING, status.reason)
+    if not failed and (complaint := _slow_load(status)):
+        yield _condition(ConditionType.DEGRADED, False, ObservationReason.SLOW_LOAD, complaint)
     if status.keep is not None:
         yield _condition(ConditionType.KEPT, *_kept(status, status.keep))
+
+
+def _slow_load(status: ServiceStatus) -> str:
+    """Name a replica that has been loading for much longer than usual; empty if none has."""
+    replica, seconds = max(status.load_seconds.items(), key=lambda each: each[1], default=("", 0.0))
+    is_tried = status.update is not None and status.update.state in PENDING
+    # An update and a supervisor have time limits of their own.
+    if seconds < SHORTEST_SLOW_LOAD or is_tried or status.plan.standby is not None:
+        return ""
+    starts = filter(None, (status.activation, *status.former))
+    usual = usual_load(ActivationRecord.model_validate(record_of(each)) for each in starts)
+    return usual.complaint(replica) if usual and seconds >= usual.limit else ""
 
 
 def _kept(status: ServiceStatus, keep: Keep) -> tuple[bool, str, str]:

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.task import Task
 from noctaya_core.engine.description import Format, Launch
@@ -149,23 +148,6 @@ def unshared_notes(placements: Mapping[str, Placement]) -> Iterator[Note]:
             "together",
             "  to divide a GPU by memory, a runtime needs accelerator.sharing.method (HAMi, Volcano's vGPU "
             "or DRA with consumable capacity), or time-slicing with `standby`",
-        )
-
-
-def recovery_notes(service: Object, runtime: InferenceRuntime) -> Iterator[Note]:
-    """Say so if nothing would replace the service's engine when it freezes.
-
-    `deploy` adds no probe: in the runtime it would restart the engines of other services, and by default the
-    operator refuses a service's own `podTemplate`. With standby, the supervisor checks the engine.
-    """
-    spec, health = service["spec"], runtime.spec.health
-    containers = ((spec.get("podTemplate") or {}).get("spec") or {}).get("containers") or ()
-    has_probe = (health and health.liveness) or any("livenessProbe" in each for each in containers)
-    if not has_probe and "standby" not in (spec.get("scaling") or {}):
-        yield note(
-            "no-liveness",
-            f"the runtime {runtime.name} has no health.liveness, so a frozen engine is not replaced; "
-            "adding that probe restarts the runtime's engines",
         )
 
 

@@ -14,6 +14,7 @@ from pydantic import ValidationError
 
 from noctaya_cli.errors import PER_MODEL, OptionError
 from noctaya_cli.manifests.mistakes import likely_mistakes, one_node_notes
+from noctaya_cli.manifests.recovery import recovery_notes
 from noctaya_cli.manifests.rendering import PlanError, resolve_engine, resolve_source
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS
 from noctaya_cli.planner.choice import choose_placement
@@ -33,7 +34,6 @@ from noctaya_cli.planner.notes import (
     machine_notes,
     no_standby,
     not_resized,
-    recovery_notes,
     unshared_notes,
     with_former_fit,
 )
@@ -348,7 +348,10 @@ def _write(
         said = chain(said, replica_notes(downloaded, placement, manifest["spec"]))
         said = chain(said, check_scheduler(spec, service, runtime, target), spec.notes)
         notes = sorted(said, key=lambda each: each.level is not Level.CHOICE)
-        notes += (*recovery_notes(manifest, runtime), *fitted, *checked)
+        # The manifest leaves out a limit that the stored service's owner has set.
+        endpoint = value_at(stored.service if stored else {}, "spec.endpoint", Object())
+        applied = manifest["spec"] | {"endpoint": endpoint | manifest["spec"].get("endpoint", {})}
+        notes += (*recovery_notes(applied, runtime), *fitted, *checked)
         if not target.has_old_crds and _keeps_kernels(service, placement, stored):
             manifest["spec"]["cache"]["kernels"] = True
     return PlannedModel(

@@ -252,6 +252,10 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "An autoscaler is adding a node for the Pod.",
         "Wait.",
     ),
+    ObservationReason.SLOW_LOAD: Remedy(
+        "The load has taken five times as long as usual, and at least two minutes. Requests go on waiting.",
+        "Read `noctaya logs SERVICE`. If the engine hangs, `noctaya stop SERVICE --now` ends it.",
+    ),
     ObservationReason.MODEL_LOADING: Remedy(
         "The engine is loading the model.",
         "Wait. `noctaya explain SERVICE` shows how long earlier loads took.",

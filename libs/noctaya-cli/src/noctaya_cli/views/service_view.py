@@ -62,7 +62,11 @@ from noctaya_cli.views.waterfall import age
 QUIET = frozenset(
     {"ScaledToZero", "Pending", "ModelLoading", "Starting", "Activating", "Prewarming", "Asleep"}
     | {Reason.STANDBY, Reason.WAITING_FOR_DEVICE}
-    | {ObservationReason.WAITING_FOR_NODE, ObservationReason.WAITING_FOR_ADMISSION}
+    | {
+        ObservationReason.SLOW_LOAD,
+        ObservationReason.WAITING_FOR_NODE,
+        ObservationReason.WAITING_FOR_ADMISSION,
+    }
 )
 """Reasons of Ready=False that are no problem by themselves."""
 FORESEEN: Final = "Pod would be refused"
@@ -501,7 +505,7 @@ def _duration_text(record: ActivationRecord | None, now: datetime) -> str:
 def _all_problems(status: Mapping[str, Any]) -> tuple[Problem, ...]:
     """List the problems of a status, beginning with the cause for which no Pod gets a node."""
     found = (*problems_of(status), *_engine_failure(status), *_stalled_turn(status), *_refusal(status))
-    found = _with_rollback(found, status)
+    found = _with_rollback((*found, *_slow_load(status)), status)
     wait = field(status, "podWait")
     cause = str(wait.get("cause"))
     if not wait or cause in _PASSING_CAUSES or status.get("replicas"):
@@ -552,6 +556,14 @@ def _engine_failure(status: Mapping[str, Any]) -> tuple[Problem, ...]:
     if restarts := failure.get("restarts"):
         message = f"The engine turns ready and then crashes ({restarts} restarts): {message}"
     return (Problem(condition="Engine", reason=ENGINE_FAILED, message=message, since=since, remedy=remedy),)
+
+
+def _slow_load(status: Mapping[str, Any]) -> tuple[Problem, ...]:
+    """A slow load has not failed, so it is the reason of conditions that are no bad news."""
+    for each in _conditions(status):
+        if each.get("reason") == ObservationReason.SLOW_LOAD:
+            return (Problem(condition="Engine", reason=each["reason"], message=str(each.get("message"))),)
+    return ()
 
 
 def _stalled_turn(status: Mapping[str, Any]) -> tuple[Problem, ...]:

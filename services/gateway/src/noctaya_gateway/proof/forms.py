@@ -54,6 +54,11 @@ def forms_of(task: Task | None) -> list[Form]:
     return [form for each in tasks for form in _FORMS[each]]
 
 
+def is_same_task(path: str, other: str) -> bool:
+    """Tell whether the forms with these paths ask for the same kind of answer."""
+    return any({path, other} <= {form.path for form in forms} for forms in _FORMS.values())
+
+
 def effective_status(status: int, body: bytes, *, is_complete: bool) -> int:
     """Return the status that a response amounts to, since a 200 may be cut off or hold an error."""
     if not HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from http import HTTPStatus
 from typing import Final
 
-from noctaya_api.messages.probe import BROKEN, Finding, Mode, Outcome, ProbeNotice, ProbeReport
+from noctaya_api.messages.probe import ANY_PATH, BROKEN, Finding, Mode, Outcome, ProbeNotice, ProbeReport
 from noctaya_api.messages.turns import STALE_SECONDS
 
 from noctaya_gateway.backends.balancer import Access, Address
-from noctaya_gateway.proof.forms import Form, forms_of
+from noctaya_gateway.proof.forms import Form, forms_of, is_same_task
 
 RETRY_SECONDS: Final = 0.2
 SKIP_SECONDS: Final = 30.0
@@ -27,6 +27,8 @@ BAR_SECONDS: Final = 900.0
 
 _NOT_YET: Final = frozenset((408, 429, 503, 504))
 """The statuses of an engine that still loads or is full, and of a proxy that has given up waiting for it."""
+_OF_THE_KEY: Final = frozenset((401, 403))
+_NO_ROUTE: Final = frozenset((404, 405))
 _PASSED: Final = frozenset((Outcome.ANSWERED, Outcome.REFUSED))
 _PROVING: Final = frozenset((Mode.PROVE, Mode.PROVE_OR_SERVE))
 
@@ -62,6 +64,13 @@ class Probe:
     ended: float = math.inf
     retry_at: float = -math.inf
     hindered_since: float = math.inf
+    baseline: str = ""
+    """As in the notice."""
+    unanswered: dict[str, int] = field(default_factory=dict)
+    """The statuses of the forms that were given up, by path."""
+    answered_path: str = ""
+    missed: dict[str, int] = field(default_factory=dict)
+    """Those of `unanswered` that have failed a probe which would otherwise have passed."""
 
     def record(self, status: int | None, now: float) -> None:
         """Take the status of the response to the present form; None if no connection could be made."""
@@ -72,7 +81,8 @@ class Probe:
             self._wait(now, is_down=True)
         elif HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
             self.status = status
-            self.end(Outcome.ANSWERED, now)
+            self.answered_path = self.forms[0].path
+            self._pass(Outcome.ANSWERED, now)
         elif status in _NOT_YET:
             self._wait(now, is_down=self.status == BROKEN)
         elif self.is_disturbed and _is_error(status):
@@ -117,7 +127,7 @@ class Probe:
         """Sum up what is known."""
         if now >= self.hindered_since + SKIP_SECONDS:
             return Finding(outcome=Outcome.SKIPPED)
-        return Finding(outcome=self.outcome, status=self.status)
+        return Finding(outcome=self.outcome, status=self.status, path=self.answered_path, missed=self.missed)
 
     def _wait(self, now: float, *, is_down: bool) -> None:
         self.retry_at = now + RETRY_SECONDS
@@ -128,9 +138,29 @@ class Probe:
         """Go on to the next form, since some engines answer a route of another task with a server error."""
         if self.status is None or _weight(status) > _weight(self.status):
             self.status = status
-        del self.forms[0]
-        if not self.forms:
-            self.end(Outcome.FAILED if _is_error(self.status) else Outcome.REFUSED, now)
+        self.unanswered[self.forms.pop(0).path] = status
+        if self.forms:
+            return
+        if _is_error(self.status):
+            self.end(Outcome.FAILED, now)
+        else:
+            self._pass(Outcome.REFUSED, now)
+
+    def _pass(self, outcome: Outcome, now: float) -> None:
+        """End with this outcome, unless the replica answers less than the last good revision."""
+        self.missed = {
+            path: status for path, status in self.unanswered.items() if self._is_loss(path, status)
+        }
+        self.status = next(iter(self.missed.values()), self.status)
+        self.end(Outcome.FAILED if self.missed else outcome, now)
+
+    def _is_loss(self, path: str, status: int) -> bool:
+        has_other_task = bool(self.answered_path) and not is_same_task(path, self.answered_path)
+        if has_other_task or status in _OF_THE_KEY:
+            return False
+        if self.baseline == ANY_PATH:
+            return status not in _NO_ROUTE  # a server with an API of its own is not worth a comparison
+        return path == self.baseline
 
 
 class ProofRules:
@@ -217,7 +247,9 @@ class ProofRules:
         }
         for address, replica in wanted.items():
             if address not in kept:
-                kept[address] = Probe(address, replica, forms_of(self.notice.task))
+                kept[address] = Probe(
+                    address, replica, forms_of(self.notice.task), baseline=self.notice.baseline
+                )
         self.probes = kept
 
 

@@ -47,6 +47,7 @@ from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.intent.repair import plan_in_repair
 from noctaya_operator.judge.autoscaling_state import silence_ends_in
 from noctaya_operator.judge.judgment import Judgment
+from noctaya_operator.judge.slow_load import next_slow_load
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.cache import check_shared_claim
 from noctaya_operator.plan.download import JobState, job_state
@@ -170,6 +171,7 @@ def decide(facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False) -
             switch_recheck(facts, orders.plan),
             next_eviction(facts, judgment),
             repair_recheck(facts, repair),
+            next_slow_load(facts),
             owner_delay(facts),
             SECRET_RECHECK if plan.aggregated else None,
         ),

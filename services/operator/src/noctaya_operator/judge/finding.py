@@ -17,6 +17,7 @@ from noctaya_operator.cluster.symptoms import BackendState, Finding, backend_sym
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.facts.pod_wait import SENTENCES, cache_advice, is_passing
 from noctaya_operator.judge.demand import runs_for_trial
+from noctaya_operator.judge.slow_load import slow_loads
 from noctaya_operator.judge.turns import is_queued, missed_turn
 from noctaya_operator.judge.verdict import Progressing, StartVerdict
 from noctaya_operator.kube.objects import condition_of, created_at, time_of
@@ -62,7 +63,7 @@ def explain_symptom(symptom: Finding, facts: Facts, verdict: StartVerdict, *, is
     if verdict == Progressing(awaits_answer=True):
         message = "the new engine has yet to answer a test request"
         found = min(found, finding(ObservationReason.MODEL_LOADING, message))
-    found = _with_missing_mount(found, facts)
+    found = min([_with_missing_mount(found, facts), *slow_loads(facts)])
     if facts.plan.node and found.reason is ObservationReason.SCHEDULING_DELAYED and not cache_advice(facts):
         return found.with_remark(f"its weights are in a directory of node {facts.plan.node}")
     return found

@@ -61,6 +61,8 @@ class ProbeResult:
     """False if no gateway can send a probe, or report a client's answer."""
     status: int | None = SILENT
     """The HTTP status behind the proof, or BROKEN."""
+    finding: Finding = field(default_factory=Finding)
+    """The report behind the proof."""
 
 
 @dataclass(frozen=True)
@@ -164,4 +166,6 @@ def _findings(facts: Facts, pods: Sequence[Object]) -> Iterator[Finding]:
 def _result_of(finding: Finding) -> ProbeResult:
     if finding.outcome is Outcome.PENDING:
         return ProbeResult(is_under_way=True)
-    return ProbeResult(Proof[finding.outcome.name], describe_finding(finding), status=finding.status)
+    return ProbeResult(
+        Proof[finding.outcome.name], describe_finding(finding), status=finding.status, finding=finding
+    )

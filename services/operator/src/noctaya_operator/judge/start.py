@@ -36,6 +36,7 @@ from noctaya_operator.kube.pods import (
     INIT,
     MAIN,
     active,
+    container_runs,
     container_status,
     container_statuses,
     finished,
@@ -81,12 +82,18 @@ def judge_start(
     return _without_node(facts, turns)
 
 
+def is_loading(pod: Object) -> bool:
+    """Tell whether a Pod's engine runs, and is not ready."""
+    # A supervisor's time includes its wait for the device, and it limits the load itself.
+    is_supervised = names.LABEL_STANDBY in labels_of(pod)
+    return container_runs(pod, names.CONTAINER_SERVING) and not (is_ready(pod) or is_supervised)
+
+
 def load_seconds(pod: Object, facts: Facts) -> float:
     """Count for how long a Pod's engine has been loading; 0 before and after that."""
-    engine = container_status(pod, names.CONTAINER_SERVING)
-    # A supervisor's time includes its wait for the device, and it limits the load itself.
-    if is_ready(pod) or names.LABEL_STANDBY in labels_of(pod):
+    if not is_loading(pod):
         return 0.0
+    engine = container_status(pod, names.CONTAINER_SERVING)
     return facts.age((state_of(engine, "running") or {}).get("startedAt"))
 
 
@@ -107,7 +114,12 @@ def _failures(facts: Facts, pods: Sequence[Diagnosis], probe: ProbeResult, stamp
             )
         # If the engine has died, the grace lets its log be read before its Pod is removed.
         yield Failure(
-            PROBE_FAILED, probe.message, may_pass=True, grace=CONTROLLER_DELAY, probe_status=probe.status
+            PROBE_FAILED,
+            probe.message,
+            may_pass=True,
+            grace=CONTROLLER_DELAY,
+            probe_status=probe.status,
+            missed=tuple(probe.finding.missed),
         )
     if crash is not None:
         yield crash

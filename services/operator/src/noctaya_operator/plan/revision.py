@@ -24,6 +24,7 @@ from noctaya_api.v1alpha1.llmservice_delivery import Cache, CacheStrategy, Model
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, UpdateStatus
 from noctaya_api.v1alpha1.pod_template import PodTemplate
 from noctaya_core.manifests.readable import mapping
+from noctaya_core.update.baseline import baseline_for_update
 from noctaya_core.update.states import PENDING
 from pydantic import Field
 
@@ -107,6 +108,10 @@ class Record(KubeModel):
     """The revision that needs no probe, because this one failed that comparison."""
     successor_status: int | None = None
     """The `probe_status` of the last failure of an update."""
+    successor_missed: list[str] = Field(default_factory=list)
+    """The `missed` paths of that failure."""
+    baseline: str = ""
+    """The path at which it answers the probe; see `noctaya_core.update.baseline`."""
     failed_alike: bool = False
     """Whether this revision had that status too when it failed the comparison."""
     agent_images: dict[str, str] = Field(default_factory=dict)
@@ -178,6 +183,17 @@ class Update:
     def is_excused(self) -> bool:
         """Whether the last good revision has failed the probe that the wanted one failed."""
         return self.good is not None and self.good.excuses == self.status.revision
+
+    @property
+    def baseline(self) -> str:
+        """The path at which the revision that runs must answer the probe; empty if any will do."""
+        if self.good is None or self.runs_good:
+            return ""
+        return baseline_for_update(
+            self.good.baseline,
+            has_same_task=self.good.inputs.model.task == self.wanted.model.task,
+            can_go_back=self.good_plan is not None,
+        )
 
     @property
     def runs_good(self) -> bool:

@@ -45,6 +45,7 @@ def probe_notice(facts: FrontendFacts, judgment: Judgment) -> ProbeNotice | None
         mode=probe.purpose,
         model=next(iter(facts.plan.serving.models), ""),
         task=facts.plan.service.spec.model.task,
+        baseline=update.baseline,
         hold_seconds=_hold_seconds(facts, probe.purpose),
         replicas=tuple(
             Replica(id=uid_of(pod), host=ip_of(pod), port=port, ready=is_ready(pod)) for pod in pods

@@ -390,6 +390,8 @@ def _lasting_download_failure(facts: Facts, outcome: Outcome) -> Condition | Non
 def _not_degraded(phase: Phase, outcome: Outcome) -> Verdict:
     if outcome.prewarm and outcome.prewarm.retry:
         return Verdict(False, Reason.PROGRESSING, "the download failed and is being tried again")
+    if outcome.finding.reason is ObservationReason.SLOW_LOAD:
+        return Verdict(False, outcome.finding.reason, outcome.finding.message)
     if phase is Phase.SCALED_TO_ZERO:
         return Verdict(False, Reason.INACTIVE, "no replica is running")
     if phase in {Phase.READY, Phase.STANDBY}:

@@ -42,6 +42,8 @@ class Node:
     """Whether the scheduler fills it before emptier nodes."""
     failing_starts: int = 0
     """So many of the next engines find the GPU's memory still in use."""
+    hanging_loads: int = 0
+    """So many of the next engines hang while they load."""
     has_broken_gpus: bool = False
     """They give ECC errors, and Kubernetes still offers them."""
     has_broken_driver: bool = False

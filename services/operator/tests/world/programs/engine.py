@@ -127,6 +127,10 @@ async def _load(container: Container, file: File, defect: Defect | None) -> None
     if file.wear:
         error = "safetensors_rust.SafetensorError: Error while deserializing header: MetadataIncompleteBuffer"
         raise _Damaged(Obstacle.WEIGHTS, error)
+    if node.hanging_loads:
+        node.hanging_loads -= 1
+        await container.stopping.wait()
+        raise Exit(143)
     await asyncio.sleep(file.weights.load_seconds)
     _compile(container)
     match defect:
@@ -217,6 +221,10 @@ class Engine:
         self._container.state.stale.set()
         is_probe = "user" not in members
         match self.defect:
+            case Defect.FAILS_CHATS if "messages" in members:
+                connection.reply(500, {"error": {"message": "the chat template is broken"}})
+            case Defect.REFUSES_THE_PROBE if is_probe:
+                connection.reply(400, {"error": {"message": "user is required"}})
             case Defect.FAILS_THE_PROBE if is_probe:
                 connection.reply(500, {"error": {"message": "KeyError: 'user'"}})
             case Defect.IGNORES_THE_PROBE if is_probe:

@@ -104,6 +104,11 @@ class Faults:
     def fail_starts(self, times: int) -> None:
         self._hurt().fail_starts(times)
 
+    def hang_load(self, name: str) -> None:
+        """The next engine on a service's node never finishes its load."""
+        self._hurt()
+        self.record.starts_of(name)[-1].pod.node.hanging_loads = 1
+
     def crash(self, name: str) -> None:
         self._hurt(destroys=True).crash_engines(name)
 

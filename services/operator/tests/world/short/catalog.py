@@ -100,6 +100,7 @@ _BAD_UPDATES = [
     _FAILING_IMAGE,
     _MISSING_WEIGHTS,
     _TOO_LARGE,
+    Incident("image that fails only chats", image("fails-chats"), cause="chat/completions with status 500"),
     Incident("image that never loads", image("hangs"), cause="activationTimeout"),
     Incident("image that never answers", image("mute"), cause="test request"),
     _asleep(Incident("image that fills the disk", image("fills-disk"), cause="ephemeral-storage")),
@@ -146,6 +147,12 @@ _FAULTS = [
     Incident("KEDA down", [("outage", "keda"), ("pause", 5)], restarts=False),
     Incident("operator down", [("kill_operator", 60)], restarts=False),
     Incident("one start fails", [("fail_starts", 1)], states=(ASLEEP,)),
+    _asleep(
+        Incident(
+            "load hangs until it is stopped",
+            [("hang_load", "chat"), ("send", "chat", 1), ("pause", 170), ("look",), ("stop", "chat")],
+        )
+    ),
     Incident("crash", [("crash", "chat")], unanswered=_CUT, states=(AWAKE,)),
     replace(_LOST_NODE, cause="NodeLost.*gpu-1", unanswered=_NO_GPU),
     replace(_BROKEN_GPU, cause="node gpu-1.*accelerator", unanswered=_NO_GPU),
@@ -521,6 +528,7 @@ SETUPS = [
         _USUAL | {"chat": {"cache.strategy": "None", "scaling.min": 2, "scaling.max": 2}},
         [_ONE_FAILS, *_disturbed(_ONE_FAILS)],
     ),
+    Setup("engine that refuses probes", "one GPU", _pinned_on("refuses-probes"), [_UNPROVABLE]),
     Setup("engine that fails probes", "one GPU", _pinned_on("fails-probes"), [_UNPROVABLE]),
     Setup(
         "engine that ignores probes",

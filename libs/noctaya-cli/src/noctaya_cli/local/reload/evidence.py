@@ -58,7 +58,7 @@ class Try:
         order = Outcome.ANSWERED, Outcome.REFUSED, Outcome.FAILED, Outcome.PENDING, Outcome.SKIPPED
         return min(findings, key=lambda each: order.index(each.outcome), default=Finding())
 
-    def notice(self, mode: Mode) -> ProbeNotice:
+    def notice(self, mode: Mode, baseline: str) -> ProbeNotice:
         """Ask the gateway to probe its replicas."""
         endpoint = self.plan.endpoint
         # Clients wait until the run has seen the answer, so that no crash by their requests counts.
@@ -70,6 +70,7 @@ class Try:
             mode=mode,
             model=endpoint.optional.get(names.ENV_SERVICE_NAME, self.plan.name),
             task=stated_task(endpoint.optional) or None,
+            baseline=baseline,
             hold_seconds=endpoint.activation_timeout,
             replicas=tuple(
                 probe.Replica(id=each.name, host=LOOPBACK, port=each.port, ready=each.was_ready)
@@ -139,7 +140,13 @@ def _need(plan: ServicePlan) -> tuple[object, ...]:
 def _failed_probe(finding: Finding) -> Failure | None:
     if finding.outcome is not Outcome.FAILED:
         return None
-    return Failure(PROBE_FAILED, describe_finding(finding), may_pass=True, probe_status=finding.status)
+    return Failure(
+        PROBE_FAILED,
+        describe_finding(finding),
+        may_pass=True,
+        probe_status=finding.status,
+        missed=tuple(finding.missed),
+    )
 
 
 def _failure_of(ended: trouble.Failure) -> Failure:

@@ -9,8 +9,10 @@ from typing import Final, NamedTuple
 
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.keep import time_text
-from noctaya_api.messages.probe import Mode, Outcome, ProbeNotice
+from noctaya_api.messages.probe import ANY_PATH, Mode, Outcome, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
+from noctaya_core.engine.tasks import stated_task
+from noctaya_core.update.baseline import baseline_after, baseline_for_update, is_missed_too
 from noctaya_core.update.failure import PROBE_FAILED, Failure, describe_finding, is_same_failure
 from noctaya_core.update.states import FAILED, Seen, Wanted, advance, follow_spec, next_look, with_outcome
 
@@ -46,6 +48,8 @@ class Update:
         self._revision = next(self._numbers)
         self._status: UpdateStatus | None = None
         self._good: _Good | None = None
+        self._baseline = ANY_PATH
+        """Of the last good revision."""
         self._obstacle = ""
         self._downloads = False
         self._try: Try | None = None
@@ -99,7 +103,7 @@ class Update:
             mode = Mode.COMPARE if self._to_compare is not None else None
         self._follow_spec(service)
         self._given_up = [each for each in self._given_up if each.phase is not ReplicaPhase.GONE]
-        notice = tried.notice(mode) if mode else ProbeNotice()
+        notice = tried.notice(mode, self._required_path) if mode else ProbeNotice()
         barred = {each.name: each.address for each in self._given_up}
         service.set_probe(notice.model_copy(update={"barred": notice.barred | barred}))
 
@@ -113,6 +117,16 @@ class Update:
         if self._status.state in {UpdateState.UNPROVEN, UpdateState.VERIFIED, UpdateState.ROLLED_BACK}:
             return None
         return Mode.PROVE_OR_SERVE if self._obstacle else Mode.PROVE
+
+    @property
+    def _required_path(self) -> str:
+        """The path at which the revision that runs must answer the probe; empty if any will do."""
+        if self._good is None or self.is_rolled_back:
+            return ""
+        tasks = {stated_task(plan.endpoint.optional) for plan in (self._good.plan, self._wanted)}
+        return baseline_for_update(
+            self._baseline, has_same_task=len(tasks) == 1, can_go_back=not self._obstacle
+        )
 
     @property
     def _unanswered(self) -> str:
@@ -166,6 +180,7 @@ class Update:
         seen = tried.judge(time.monotonic(), needs_answer=needs_answer, good=self.way_back)
         if seen.served:
             record = self._record(tried)
+            self._baseline = baseline_after(tried.finding, self._baseline if self._status else ANY_PATH)
             self._good = _Good(self._wanted, record)
             self._obstacle = ""
             self._excuse = ""
@@ -189,17 +204,23 @@ class Update:
         if failed is not None and (seen.served or seen.failure):
             self._to_compare = None
             was_ready = any(each.was_ready for each in tried.replicas)
-            if seen.failure and (was_ready or tried.finding.outcome is Outcome.FAILED):
-                self._excuse_update(failed, seen.failure, former=tried)
+            self._baseline = baseline_after(tried.finding, self._baseline)
+            if is_missed_too(failed.missed, tried.finding):
+                self._excuse_update(failed, is_alike=True, former=tried)
+            elif seen.failure and (was_ready or tried.finding.outcome is Outcome.FAILED):
+                is_alike = (
+                    failed.probe_status is not None and failed.probe_status == seen.failure.probe_status
+                )
+                self._excuse_update(failed, is_alike=is_alike, former=tried)
         elif seen.failure is not None and not any(each.was_ready for each in tried.replicas):
             self._advance(
                 Seen(is_shared=self._status is not None and is_same_failure(seen.failure, self._status))
             )
 
-    def _excuse_update(self, failed: Failure, compared: Failure, *, former: Try) -> None:
+    def _excuse_update(self, failed: Failure, *, is_alike: bool, former: Try) -> None:
         """Spare the update's next try the probe, which the last good revision has failed too."""
         self._excuse = failed.message
-        if failed.probe_status is None or failed.probe_status != compared.probe_status:
+        if not is_alike:
             self._advance(Seen(is_shared=True))  # it may have a fault of its own, so that try keeps its pause
             return
         self._say(EventKind.NOTE, "the previous settings fail the test request too, so the edit applies")

@@ -175,6 +175,13 @@ class Replica:
         return self._admitted.is_set() and (self.pid is None or not self.was_ready)
 
     @property
+    def load_seconds(self) -> float:
+        """For how long its engine has been loading; 0 before and after that."""
+        if self.pid is None or self.was_ready or self._engine_since is None:
+            return 0.0
+        return asyncio.get_running_loop().time() - self._engine_since
+
+    @property
     def unresponsive(self) -> str:
         """Why its running process is taken for frozen; empty if it is not."""
         if self.pid is None:

@@ -81,7 +81,11 @@ def seen_in_pass(facts: Facts, update: Update, outcome: Outcome, plan: ServicePl
         return seen
     good = with_agent_images(facts, update.good)
     if seen.failure is not None and not seen.lacks_room_beside:
-        good = good.model_copy(update={"successor_status": seen.failure.probe_status})
+        failed = {
+            "successor_status": seen.failure.probe_status,
+            "successor_missed": list(seen.failure.missed),
+        }
+        good = good.model_copy(update=failed)
     return replace(seen, former=amended(update, good))
 
 

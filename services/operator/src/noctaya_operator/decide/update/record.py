@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from noctaya_api import names
 from noctaya_api.keep import time_text
-from noctaya_api.messages.probe import Mode
+from noctaya_api.messages.probe import ANY_PATH, Mode
 from noctaya_api.v1alpha1.llmservice_update import MAX_INPUTS_LENGTH, GoodRevision
 from noctaya_core.cluster.pull_failure import OURS
+from noctaya_core.update.baseline import baseline_after, is_missed_too
 
 from noctaya_operator.cluster.crashes import engine_started
 from noctaya_operator.facts.facts import Facts
@@ -76,9 +77,12 @@ def with_findings(facts: Facts, update: Update, judgment: Judgment, record: Reco
     comparison = _comparison(facts, update, judgment)
     if comparison not in {Proof.PENDING, Proof.SKIPPED}:
         found["compared"] = update.status.since
-    if comparison is Proof.FAILED:
-        found["excuses"] = update.status.revision
-        found["failed_alike"] = judgment.probe.result.status == record.successor_status
+        result = judgment.probe.result
+        found["baseline"] = baseline_after(result.finding, record.baseline)
+        misses_too = is_missed_too(record.successor_missed, result.finding)
+        if misses_too or comparison is Proof.FAILED:
+            found["excuses"] = update.status.revision
+            found["failed_alike"] = misses_too or result.status == record.successor_status
     return with_agent_images(facts, record).model_copy(update=found)
 
 
@@ -119,8 +123,13 @@ def amended(update: Update, record: Record) -> GoodRevision | None:
 def _first_record(facts: Facts, update: Update, judgment: Judgment) -> Record:
     """Begin the record of Pods that have just proved themselves."""
     stamp = judgment.stamp
-    record = Record(inputs=update.wanted, stamp=stamp, loads_slowly=_has_loaded_slowly(facts, stamp))
     probe = judgment.probe.deciding
+    record = Record(
+        inputs=update.wanted,
+        stamp=stamp,
+        loads_slowly=_has_loaded_slowly(facts, stamp),
+        baseline=baseline_after(probe.finding, update.good.baseline if update.good else ANY_PATH),
+    )
     if update.is_excused:
         why = "the previous revision failed the test request too"
         return record.model_copy(update={"unprobed": why, "awaits_answer": True})
