@@ -1,12 +1,11 @@
 """Reads from a client's request whether its replica answers, fails or is silent (rule G22).
 
-Only the last piece of an answer is looked at: at its end, and once a second while it runs.
+Only the last piece of an answer is looked at: here at its end, and by `stalls.py` while it runs.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from noctaya_gateway.fallback.first_content import error_status, has_content
@@ -16,7 +15,6 @@ from noctaya_gateway.services.inference import runs_model
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address, Balancer
     from noctaya_gateway.exchange.transaction import Transaction
-    from noctaya_gateway.line.work import Work
 
 _LINES_OF_AN_ERROR: Final = 6
 """A stream without a token has at most three events of two lines: a role, an error and its end."""
@@ -57,18 +55,6 @@ def note_given_up(balancer: Balancer, address: Address, transaction: Transaction
         balancer.note_output(address, work.client_id)
     elif transaction.body.whole and not transaction.answer.blocked:
         balancer.note_wait(address, work.began_at)
-
-
-def note_progress(balancer: Balancer, address: Address, running: Iterable[Work | None]) -> None:
-    """Look for output that the running requests of a replica have had since the last look."""
-    is_noted = False
-    for work in running:
-        if work is None or not work.is_answered or error_status(work.last_piece):
-            continue
-        if not is_noted and has_content(work.last_piece):
-            balancer.note_output(address, work.client_id)
-            is_noted = True
-        work.last_piece = b""
 
 
 def _note_variant(transaction: Transaction) -> None:

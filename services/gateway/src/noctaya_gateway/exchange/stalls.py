@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from noctaya_service.process.logs import about
 
 from noctaya_gateway.errors import BackendStalled, GatewayError
-from noctaya_gateway.exchange.evidence import note_progress
+from noctaya_gateway.fallback.first_content import error_status, has_content
 from noctaya_gateway.services.counts import NO_SILENCE, Silence
 
 if TYPE_CHECKING:
@@ -156,13 +156,24 @@ class _Replica:
             moved |= progressed or request.slow > 0
             request.silent = 0 if moved else request.silent + 1
         if heard:
-            running = (exchange.transaction.work for exchange in self.requests)
-            note_progress(self.service.balancer, self.address, running)
+            self._note_output()
             self.silent = 0
         elif self.silent is not None:
             self.silent += 1
         self.unanswered += 1
         self._follow_check(heard=heard)
+
+    def _note_output(self) -> None:
+        """Tell the balancer if a running request has had output since the last look (rule G22)."""
+        is_noted = False
+        for exchange in self.requests:
+            work = exchange.transaction.work
+            if work is None or not work.is_answered or error_status(work.last_piece):
+                continue
+            if not is_noted and has_content(work.last_piece):
+                self.service.balancer.note_output(self.address, work.client_id)
+                is_noted = True
+            work.last_piece = b""
 
     def _follow_check(self, *, heard: bool) -> None:
         service = self.service

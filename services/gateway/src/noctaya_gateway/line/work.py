@@ -38,7 +38,7 @@ class Work:
     """The bytes of its prompt that count as pending, until its first token."""
     is_answered: bool = False
     last_piece: bytes = b""
-    """The last bytes of its answer, until `exchange/evidence.py` has looked at them."""
+    """The last bytes of its answer, until the stall watch has looked at them."""
     is_heavy: bool = False
     """Whether an engine with priorities should take other requests first. `Room.begin` sets it."""
     avoided: frozenset[Address] = frozenset()

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import Final
+from typing import Final, Protocol
 
 from noctaya_api.messages.probe import FILE_SUFFIX, ProbeNotice, ProbeReport
 from noctaya_service.process.logs import about
@@ -16,7 +16,6 @@ from noctaya_service.process.supervisor import Supervisor
 from pydantic import ValidationError
 
 from noctaya_gateway.backends.balancer import Access, Address, Balancer
-from noctaya_gateway.proof.examiner import Examiner
 from noctaya_gateway.proof.forms import Form
 from noctaya_gateway.proof.rules import Condition, Probe, ProofRules
 from noctaya_gateway.timers import Timer, Timers
@@ -29,6 +28,19 @@ _NO_NOTICE: Final = ProbeNotice()
 
 Send = Callable[[Address, Form, str], Awaitable[int | None]]
 """Sends a form for a model's name, as `send_form` does."""
+
+
+class SuspectProbes(Protocol):
+    """The service's examiner, as the prover sees it."""
+
+    def follow(self, closed: Mapping[str, str]) -> None:
+        """Go on with the field `closed` of a new notice."""
+
+    def review(self, on_result: Callable[[], None]) -> None:
+        """Send the probes that are due."""
+
+    async def close(self) -> None:
+        """End all probes."""
 
 
 def read_notice(running_file: Path | None) -> bytes | None:
@@ -63,7 +75,7 @@ class Prover:
         self,
         balancer: Balancer,
         *,
-        examiner: Examiner,
+        examiner: SuspectProbes,
         timers: Timers,
         read: Callable[[], bytes | None],
         send: Send,

@@ -26,11 +26,11 @@ from noctaya_gateway.engines.room_reader import RoomReader, source_of
 from noctaya_gateway.errors import AuthenticationUnavailable
 from noctaya_gateway.line.room import Room
 from noctaya_gateway.prompt_cache.cache import PromptCache
-from noctaya_gateway.proof.examiner import Examiner
 from noctaya_gateway.proof.forms import Form
 from noctaya_gateway.proof.prover import Prover, read_notice
 from noctaya_gateway.proof.rules import Condition
 from noctaya_gateway.proof.sender import send_form
+from noctaya_gateway.services.examiner import Examiner
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
 from noctaya_gateway.variants.verdicts import AdapterVerdicts
