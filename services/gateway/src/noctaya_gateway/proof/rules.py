@@ -17,6 +17,7 @@ from noctaya_api.messages.probe import ANY_PATH, BROKEN, Finding, Mode, Outcome,
 from noctaya_api.messages.turns import STALE_SECONDS
 
 from noctaya_gateway.backends.balancer import Access, Address
+from noctaya_gateway.backends.suspicions import NOT_YET, is_error
 from noctaya_gateway.proof.forms import Form, forms_of, is_same_task
 
 RETRY_SECONDS: Final = 0.2
@@ -25,8 +26,6 @@ SKIP_SECONDS: Final = 30.0
 BAR_SECONDS: Final = 900.0
 """How long an unchanged notice bars an address, which may have gone to a good replica since."""
 
-_NOT_YET: Final = frozenset((408, 429, 503, 504))
-"""The statuses of an engine that still loads or is full, and of a proxy that has given up waiting for it."""
 _OF_THE_KEY: Final = frozenset((401, 403))
 _NO_ROUTE: Final = frozenset((404, 405))
 _PASSED: Final = frozenset((Outcome.ANSWERED, Outcome.REFUSED))
@@ -83,9 +82,9 @@ class Probe:
             self.status = status
             self.answered_path = self.forms[0].path
             self._pass(Outcome.ANSWERED, now)
-        elif status in _NOT_YET:
+        elif status in NOT_YET:
             self._wait(now, is_down=self.status == BROKEN)
-        elif self.is_disturbed and _is_error(status):
+        elif self.is_disturbed and is_error(status):
             self._wait(now, is_down=False)
         else:
             self._drop_form(status, now)
@@ -96,7 +95,7 @@ class Probe:
         self.is_disturbed |= condition in (Condition.BUSY, Condition.RESTING)
         if self.is_sent or self.outcome is not Outcome.PENDING:
             return
-        if condition is Condition.DOWN and _is_error(self.status):
+        if condition is Condition.DOWN and is_error(self.status):
             self.end(Outcome.FAILED, now)
         is_hindered = condition is Condition.RESTING or self.awaits_idle
         self.hindered_since = min(self.hindered_since, now) if is_hindered else math.inf
@@ -131,7 +130,7 @@ class Probe:
 
     def _wait(self, now: float, *, is_down: bool) -> None:
         self.retry_at = now + RETRY_SECONDS
-        if is_down and _is_error(self.status):
+        if is_down and is_error(self.status):
             self.end(Outcome.FAILED, now)
 
     def _drop_form(self, status: int, now: float) -> None:
@@ -141,7 +140,7 @@ class Probe:
         self.unanswered[self.forms.pop(0).path] = status
         if self.forms:
             return
-        if _is_error(self.status):
+        if is_error(self.status):
             self.end(Outcome.FAILED, now)
         else:
             self._pass(Outcome.REFUSED, now)
@@ -253,15 +252,8 @@ class ProofRules:
         self.probes = kept
 
 
-def _is_error(status: int | None) -> bool:
-    """Tell whether a status blames the engine, and not the request."""
-    if status is None or status == HTTPStatus.NOT_IMPLEMENTED:
-        return False
-    return status == BROKEN or status >= HTTPStatus.INTERNAL_SERVER_ERROR
-
-
 def _weight(status: int) -> tuple[bool, bool]:
-    return _is_error(status), status != HTTPStatus.NOT_FOUND
+    return is_error(status), status != HTTPStatus.NOT_FOUND
 
 
 def _is_among(address: Address, names: Collection[str]) -> bool:
