@@ -155,6 +155,19 @@ spec:
             runbook_url: docs/operate/monitoring.md#noctayaupdatefailed
             summary: 'The update of {{ $labels.namespace }}/{{ $labels.llmservice }} has failed'
             description: noctaya explain names the cause, and says whether the last good revision answers. Correct the change, or undo it.
+        - alert: NoctayaEngineReplaced
+          # A series begins at 1, so increase() alone would miss the first replacement.
+          expr: |
+            sum by (namespace, llmservice, reason) (
+              increase(noctaya_operator_engine_replacements_total[15m]) > 0
+              or (noctaya_operator_engine_replacements_total unless noctaya_operator_engine_replacements_total offset 15m)
+            )
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            runbook_url: docs/operate/monitoring.md#noctayaenginereplaced
+            summary: 'An engine of {{ $labels.namespace }}/{{ $labels.llmservice }} stopped answering and was replaced'
+            description: noctaya explain shows the cause and the end of the old engine's log.
         - alert: NoctayaOperatorNotReconciling
           expr: |
             (sum(workqueue_depth{name="llmservice"}) > 0 and sum(increase(controller_runtime_reconcile_total{controller="llmservice"}[5m])) == 0)

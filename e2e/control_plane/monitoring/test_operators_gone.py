@@ -18,8 +18,8 @@ def test_the_last_alert_fires_when_the_operators_are_gone(
     prometheus: Prometheus, fleet: Fleet, rules: dict[str, Any]
 ) -> None:
     alerts = {rule["alert"] for group in rules["groups"] for rule in group["rules"]}
-    # The fleet's node runs no supervisor, so promtool's tests cover the alert of standby.
-    assert alerts == {*FIRED, LAST, "NoctayaStandbyFails"}
+    # The fleet's node runs no supervisor and no engine that goes bad, so promtool's tests cover those two.
+    assert alerts == {*FIRED, LAST, "NoctayaStandbyFails", "NoctayaEngineReplaced"}
     until(lambda: not prometheus.firing(LAST), within=WITHIN, what=f"silence of {LAST}")
     for operator in fleet.operators.values():
         assert operator.stop(grace=WITHIN) == 0

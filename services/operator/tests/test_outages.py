@@ -345,6 +345,19 @@ async def test_a_stream_that_is_silent_for_a_minute_is_shown() -> None:
         assert (cluster.condition("Ready")[0], cluster.condition("Stalled")) == ("True", ("", ""))
 
 
+async def test_a_request_without_output_is_shown_after_minutes_unless_others_get_some() -> None:
+    async with serving() as cluster:
+        for harmless in ({"unanswered_seconds": 299}, {"unanswered_seconds": 900, "progress_seconds": 5}):
+            gateway_reports(cluster, **harmless)
+            await cluster.settle(6)
+            assert cluster.condition("Degraded")[0] == "False"
+        gateway_reports(cluster, unanswered_seconds=...)
+        await cluster.settle(310)
+        assert cluster.condition("Degraded") == ("True", "EngineSilent")
+        await assert_at_rest(cluster)
+        assert (cluster.condition("Ready")[0], cluster.condition("Stalled")) == ("True", ("", ""))
+
+
 async def test_a_failing_replica_stops_first_and_is_replaced_only_while_another_answers() -> None:
     async def report(*hosts: str, seconds: int = 60, age: int = 0) -> list[str]:
         failing = [FailingReplica(address=f"{host}:8000", errors=9, seconds=seconds) for host in hosts]
@@ -372,6 +385,7 @@ async def test_a_failing_replica_stops_first_and_is_replaced_only_while_another_
         assert len(await report(ENGINE, age=100)) == 3
         assert len(await report(ENGINE, "10.0.0.8", "10.0.0.9")) == 3
         assert await report("10.0.0.8") == ["chat-abc", "chat-c"]
+        assert cluster.status()["repair"]["replaced"]["pod"] == "chat-b"
 
 
 async def test_the_replica_with_the_oldest_answer_costs_most_and_a_right_order_is_not_written_again() -> None:

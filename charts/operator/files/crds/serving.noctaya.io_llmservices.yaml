@@ -1652,7 +1652,7 @@ spec:
                     description: What is being done, or what came of it.
                     type: string
                   node:
-                    description: The node on which the start failed.
+                    description: The node on which the engine failed.
                     type: string
                   obstacle:
                     description: Why the download fails.
@@ -1717,7 +1717,7 @@ spec:
                     - Superseded
                     type: string
                   steps:
-                    description: What was tried, in order. Each step is tried once.
+                    description: What was tried, in order.
                     items:
                       description: One thing that the operator tries.
                       enum:

@@ -348,6 +348,26 @@ tests:
         eval_time: 18m
         exp_alerts: []
 
+  - name: the first replacement of an engine, and a later one
+    interval: 1m
+    input_series:
+      - {series: 'noctaya_operator_engine_replacements_total{namespace="models",llmservice="chat",reason="EngineSilent"}', values: _x5 1x30 2x20}
+    alert_rule_test:
+      - alertname: NoctayaEngineReplaced
+        eval_time: 7m
+        exp_alerts: &replaced
+          - exp_labels: {severity: warning, namespace: models, llmservice: chat, reason: EngineSilent}
+            exp_annotations:
+              runbook_url: docs/operate/monitoring.md#noctayaenginereplaced
+              summary: An engine of models/chat stopped answering and was replaced
+              description: noctaya explain shows the cause and the end of the old engine's log.
+      - alertname: NoctayaEngineReplaced
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: NoctayaEngineReplaced
+        eval_time: 38m
+        exp_alerts: *replaced
+
   - name: an operator that leads and does nothing
     interval: 1m
     input_series:

@@ -66,6 +66,8 @@ ANNOTATION_ACTIVATION_FAILURE_OF: Final = f"{GROUP}/activation-failure-of"
 ANNOTATION_PREWARMING: Final = f"{GROUP}/prewarming"
 # On a backend's Service: the record of a repair. On the Job of its check: when the check began
 ANNOTATION_REPAIR: Final = f"{GROUP}/repair"
+# On the backend's Service: the revision and the ReplicaSet of the last custom engine that answered the probe
+ANNOTATION_ANSWERED_PROBE: Final = f"{GROUP}/answered-probe"
 # On ScaledObjects: the scaler on a lost node for which the form of the address was changed last
 ANNOTATION_LOST_SCALER: Final = f"{GROUP}/lost-scaler"
 # On Pods of an LLMGateway: which documents of services they are to have, and which Secrets they mount

@@ -63,6 +63,15 @@ class OperatorMetrics:
             "Turns in which a service had to give its accelerators to another.",
             _SERVICE,
         )
+        self.replacements = counter(
+            "noctaya_operator_engine_replacements",
+            "Running engines that were replaced because they had stopped answering.",
+            [*_SERVICE, "reason"],
+        )
+
+    def replaced(self, service: Key, reason: str) -> None:
+        """Count the replacement of an engine."""
+        self.replacements.labels(service.namespace, service.name, reason).inc()
 
     def gives(self, service: Key) -> None:
         """Count a turn."""
@@ -87,7 +96,8 @@ class OperatorMetrics:
 
     def forget(self, service: Key) -> None:
         """Drop the series of a service that is gone."""
-        for family in (self.activation, self.activations, self.wake, self.wakes, self.turns):
+        families = (self.activation, self.activations, self.wake, self.wakes, self.turns, self.replacements)
+        for family in families:
             family.remove_by_labels(dict(zip(_SERVICE, (service.namespace, service.name), strict=True)))
 
     def watch_tasks(self, supervisor: Supervisor) -> None:

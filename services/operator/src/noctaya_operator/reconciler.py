@@ -102,13 +102,14 @@ class ServiceReconciler:
             #   the state of a container, a Pod or a claim    cluster/symptoms.py
             #   a line in the log of an engine that crashed   noctaya_core/engine/errors.py
             #   a replica that runs, but doesn't serve        judge/outage.py
+            #   a replica that fails a probe after errors     judge/examination.py
             #   a new revision that is too slow or silent     judge/start.py
             # judge/diagnosis.py blames a failed start on the weights, the kernels or the node.
             judgment = judge(facts)
 
             # Remedies are chosen here:
             #   a repair of what is blamed                    decide/repair/steps.py
-            #   a new Pod for one in `judgment.broken`        decide/replacements.py
+            #   a new Pod for one in `judgment.broken`        decide/repair/broken.py
             #   a rollback                                    decide/update/evidence.py
             #   a start or a stop by KEDA                     decide/precedence.py
             may_begin_trial = self.trials.may_begin(facts)

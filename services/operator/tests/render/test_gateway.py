@@ -328,6 +328,9 @@ def test_g9_a_doomed_activation_is_told_by_a_file() -> None:
         env_of(container(deployment))["NOCTAYA_RUNNING_REPLICAS_FILE"]: (
             "metadata.annotations['serving.noctaya.io/running-replicas']"
         ),
+        env_of(container(deployment))["NOCTAYA_RUNNING_REPLICAS_FILE"] + "-probe": (
+            "metadata.annotations['serving.noctaya.io/probe']"
+        ),
     }
 
 

@@ -58,5 +58,7 @@ def without_operator(gateway: Object) -> Object:
     container["env"] = [item for item in container["env"] if item["name"] not in removed]
     for volume in pod["volumes"]:
         if files := volume.get("downwardAPI", {}).get("items"):
-            files[:] = [file for file in files if file["path"] != names.RUNNING_REPLICAS_FILE_NAME]
+            files[:] = [
+                file for file in files if not file["path"].startswith(names.RUNNING_REPLICAS_FILE_NAME)
+            ]
     return deployment

@@ -51,14 +51,14 @@ class RepairStatus(KubeModel):
         "or Failed. Superseded after an edit."
     )
     steps: list[RepairStep] = Field(
-        description="What was tried, in order. Each step is tried once.",
+        description="What was tried, in order.",
         json_schema_extra={LIST_TYPE: "atomic"},
     )
     since: Timestamp = Field(description="When the state or the step began.")
     message: str = Field(description="What is being done, or what came of it.")
     revision: str = Field(description="Identifies the engine's settings.")
     weights: str = Field(description="Identifies the weights and their place.")
-    node: str | None = Field(default=None, description="The node on which the start failed.")
+    node: str | None = Field(default=None, description="The node on which the engine failed.")
     avoided_node: str | None = Field(default=None, description="The node that new replicas stay away from.")
     commit: str | None = Field(default=None, description="The commit that a download asks for first.")
     job: str | None = Field(default=None, description="UID of the Job whose download is repeated.")

@@ -150,7 +150,7 @@ SELDOM: Final[Mapping[Right, str]] = {
     ("", "configmaps", "patch"): "standby's supervisor and policy, and the record of adapters",
     ("", "namespaces", "get"): "the Pod Security level, for a service with standby",
     ("", "pods", "delete"): "a replica on a lost node",
-    ("", "pods/log", "get"): "read when an engine has crashed",
+    ("", "pods/log", "get"): "read when an engine has crashed or is replaced",
     ("", "nodes", "list"): "read while a replica waits for room, and to place a download",
     ("", "nodes", "get"): "how the node of a replica shares its accelerators; also when the list fails",
     ("", "persistentvolumes", "get"): "the same, for the nodes that a volume can be mounted on",

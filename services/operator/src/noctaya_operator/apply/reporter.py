@@ -19,7 +19,7 @@ from noctaya_operator.kube.events import EventRecorder
 from noctaya_operator.kube.objects import Key, Object, key_of
 from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.older_words import with_newer_fields
-from noctaya_operator.report.events import Event, begins_to_give, events_of
+from noctaya_operator.report.events import Event, begins_to_give, events_of, newly_replaced
 
 log = logging.getLogger(__name__)
 
@@ -96,6 +96,8 @@ class Reporter:
     def _account(self, service: Key, before: LLMServiceStatus, after: LLMServiceStatus) -> None:
         if begins_to_give(before, after):
             self.metrics.gives(service)
+        if replaced := newly_replaced(before, after):
+            self.metrics.replaced(service, replaced.reason)
         for record, old in finished_activations(before, after):
             spent = dict(phases(record)) if record.outcome is ActivationOutcome.SUCCEEDED else {}
             if old is None:

@@ -23,6 +23,7 @@ from noctaya_operator.decide.objects import frontend_writes, object_writes, rend
 from noctaya_operator.decide.orders import Orders
 from noctaya_operator.decide.outcome import Outcome, frontend_outcome, outcome_of
 from noctaya_operator.decide.pull_route import route_pulls
+from noctaya_operator.decide.repair.broken import examination_recheck
 from noctaya_operator.decide.repair.effects import remember_repair, repair_recheck, repair_writes
 from noctaya_operator.decide.repair.steps import next_repair
 from noctaya_operator.decide.replacements import next_eviction, pod_replacements
@@ -111,7 +112,7 @@ def decide(facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False) -
     try:
         _check_cluster(facts)
 
-        # A failed start gets a repair, which may ask for new weights or for another node.
+        # A failed start or a broken replica gets a repair, which may ask for new weights or for another node.
         repair = next_repair(facts, judgment)
         writes += remember_repair(facts, repair)
         plan = plan_in_repair(_placed_plan(facts), repair)
@@ -172,6 +173,7 @@ def decide(facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False) -
             next_eviction(facts, judgment),
             repair_recheck(facts, repair),
             next_slow_load(facts),
+            examination_recheck(judgment),
             owner_delay(facts),
             SECRET_RECHECK if plan.aggregated else None,
         ),

@@ -10,10 +10,9 @@ from noctaya_api.conditions import StepReason
 
 from noctaya_operator.decide.writes import Verb, Write
 from noctaya_operator.facts.facts import Facts
-from noctaya_operator.facts.usage import placed
 from noctaya_operator.judge.judgment import Judgment
-from noctaya_operator.kube.objects import Object, created_at, deleting, key_of
-from noctaya_operator.kube.pods import active, is_ready, node_of
+from noctaya_operator.kube.objects import Object, created_at, key_of
+from noctaya_operator.kube.pods import active, node_of
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.watched import soonest
@@ -30,7 +29,6 @@ def pod_replacements(facts: Facts, judgment: Judgment) -> Iterator[Write]:
     reasons = (
         (_on_lost_nodes(facts, judgment), StepReason.DELETE_LOST_POD),
         (_missed_by_hami(facts), StepReason.DELETE_FAILING_POD),
-        (_one_broken(facts, judgment), StepReason.DELETE_FAILING_POD),
     )
     for pods, step in reasons:
         yield from (Write(Verb.DELETE, ObjectRef(PODS, key_of(pod)), step, pod) for pod in pods)
@@ -73,11 +71,3 @@ def _replace_at(pod: Object, facts: Facts) -> datetime:
     since = datetime.fromisoformat(start.requested) if start and not start.ended else created
     pause = max(SHORTEST_PAUSE, (created - since) / 2)
     return created + min(pause, LONGEST_PAUSE)
-
-
-def _one_broken(facts: Facts, judgment: Judgment) -> list[Object]:
-    """Select at most one broken replica. The last replacement, or a rollout, must be over first."""
-    if any(deleting(pod) or not is_ready(pod) for pod in placed(facts.pods)):
-        return []
-    # A pass that has not seen the deletion yet chooses the same Pod.
-    return sorted(judgment.broken, key=key_of)[:1]

@@ -33,7 +33,9 @@ from noctaya_operator.plan.trial import is_on_trial
 
 LOST_AFTER: Final = 30.0
 """Seconds after its grace period at which a Pod that is still there counts as being on a lost node."""
-_STALLED: Final = frozenset({ObservationReason.ENGINE_UNRESPONSIVE, ObservationReason.STREAM_SILENT})
+_STALLED: Final = frozenset(
+    {ObservationReason.ENGINE_UNRESPONSIVE, ObservationReason.ENGINE_SILENT, ObservationReason.STREAM_SILENT}
+)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -13,7 +13,7 @@ from noctaya_operator.cluster.crashes import is_loaded
 from noctaya_operator.cluster.symptoms import BackendState
 from noctaya_operator.kube.objects import Object, deleting, labels_of
 from noctaya_operator.kube.pods import active
-from noctaya_operator.plan.revision import Update, stamp_of
+from noctaya_operator.plan.revision import Update, inputs_of, stamp_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.watched import Watched, pods_of
 
@@ -25,6 +25,11 @@ class ServiceObjects(Watched):
     plan: ServicePlan
     """The intent's. What a pass decides about it is in `Orders.plan`."""
     update: Update | None = None
+
+    @cached_property
+    def revision(self) -> str:
+        """Identifies the planned settings of the engine, also without an update policy."""
+        return inputs_of(self.plan.service, self.plan.runtime).revision
 
     @property
     def job(self) -> Object | None:

@@ -52,6 +52,8 @@ class UsageFacts:
     readings: Sequence[BusyReading] = ()
     health: Sequence[ListedService] | None = None
     """What the same gateways say about the health of running replicas."""
+    has_all_gateways: bool = False
+    """Whether `health` has each gateway that may have a request at a replica."""
     all_answered: bool = False
     """Whether there is a reading of every gateway."""
     final: frozenset[str] = frozenset()

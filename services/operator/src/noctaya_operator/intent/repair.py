@@ -12,7 +12,7 @@ from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus, RepairStep
 from pydantic import ValidationError
 
-from noctaya_operator.kube.objects import annotations_of
+from noctaya_operator.kube.objects import Key, annotations_of
 from noctaya_operator.plan.prewarm import DownloadSite
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.watched import Watched
@@ -22,7 +22,7 @@ def stored_repair(watched: Watched) -> RepairStatus | None:
     """Read the record; None if there is none, or if it can't be read."""
     service = watched.objects.get(watched.names.backend_service)
     if service is None:
-        return watched.status.repair
+        return with_log(watched.status.repair, None)
     if (text := annotations_of(service).get(names.ANNOTATION_REPAIR)) is None:
         return None
     try:
@@ -30,6 +30,19 @@ def stored_repair(watched: Watched) -> RepairStatus | None:
     except ValidationError:
         return None
     return repair if repair.steps else None
+
+
+def with_log(repair: RepairStatus | None, log: str | None) -> RepairStatus | None:
+    """Set the log of the replaced engine. Only the status has it, because more people can read Services."""
+    if repair is None or repair.replaced is None:
+        return repair
+    return repair.model_copy(update={"replaced": repair.replaced.model_copy(update={"log": log})})
+
+
+def replaced_pod(watched: Watched) -> Key | None:
+    """Name the Pod whose running engine the recorded repair has replaced last."""
+    repair = stored_repair(watched)
+    return Key(watched.names.namespace, repair.replaced.pod) if repair and repair.replaced else None
 
 
 def plan_in_repair(plan: ServicePlan, repair: RepairStatus | None) -> ServicePlan:

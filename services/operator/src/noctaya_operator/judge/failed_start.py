@@ -24,6 +24,7 @@ from noctaya_operator.cluster.symptoms import Finding
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.pod_wait import is_passing
 from noctaya_operator.judge.judgment import Judgment
+from noctaya_operator.judge.outage import OF_REQUESTS
 from noctaya_operator.judge.standby import waits_for_device
 from noctaya_operator.judge.turns import missed_turn
 from noctaya_operator.kube.objects import generation_of
@@ -32,8 +33,7 @@ _OF_RUNNING_REPLICAS: Final = frozenset(
     {
         ObservationReason.NODE_LOST,
         ObservationReason.ENGINE_UNRESPONSIVE,
-        ObservationReason.REQUESTS_FAILING,
-        ObservationReason.STREAM_SILENT,
+        *OF_REQUESTS,
         ObservationReason.KEY_FILE_UNREADABLE,
     }
 )

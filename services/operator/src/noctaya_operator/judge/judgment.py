@@ -7,22 +7,23 @@ from dataclasses import dataclass, field
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import StandbyStatus
+from noctaya_core.examination import Case
 
 from noctaya_operator.cluster.symptoms import BackendState, Finding, pod_symptom
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.judge.admission import PodRefusal
 from noctaya_operator.judge.demand import sees_demand
 from noctaya_operator.judge.diagnosis import Diagnosis, diagnose
+from noctaya_operator.judge.examination import BrokenReplica, broken_replicas, examine_replicas
 from noctaya_operator.judge.finding import explain_symptom, urgent_symptom
 from noctaya_operator.judge.lost_node import LostNode, describe_loss
-from noctaya_operator.judge.outage import broken_replicas, diagnose_outage
+from noctaya_operator.judge.outage import diagnose_outage
 from noctaya_operator.judge.probe import Probe, judge_probe
 from noctaya_operator.judge.stamp import intended_stamp
 from noctaya_operator.judge.standby import standby_status
 from noctaya_operator.judge.start import judge_start
 from noctaya_operator.judge.turns import orders_that_hold
 from noctaya_operator.judge.verdict import StartVerdict
-from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import container_runs
 from noctaya_operator.plan.turns import TurnOrders
 
@@ -50,8 +51,9 @@ class Judgment:
     """Whether the engine has ended for a cause that every start would meet."""
     downloading: bool = False
     """Whether a replica downloads its weights, and has not failed."""
-    broken: Sequence[Object] = ()
-    """The replicas that run, but will not serve again."""
+    cases: Sequence[Case] = ()
+    """The running replicas whose probe has failed."""
+    broken: Sequence[BrokenReplica] = ()
     lost_nodes: Sequence[LostNode] = ()
     cut_off: bool = False
     """Whether Pods are ready, but no gateway gets an answer from any."""
@@ -81,7 +83,8 @@ def judge(facts: Facts, refusal: PodRefusal | None = None) -> Judgment:
     symptom = urgent_symptom(facts, backend, [each.symptom for each in pods], standby, turns)
     explained = explain_symptom(symptom, facts, verdict, is_hopeless=is_hopeless)
     lost_nodes = [describe_loss(facts, name, node) for name, node in facts.unready_nodes.items()]
-    outage = diagnose_outage(facts, backend, explained, lost_nodes)
+    cases = examine_replicas(facts, standby)
+    outage = diagnose_outage(facts, backend, explained, lost_nodes, cases)
     return Judgment(
         backend=backend,
         finding=outage.finding,
@@ -94,7 +97,8 @@ def judge(facts: Facts, refusal: PodRefusal | None = None) -> Judgment:
         verdict=verdict,
         hopeless=is_hopeless,
         downloading=any(download.sound for download in facts.replica_downloads),
-        broken=broken_replicas(facts),
+        cases=cases,
+        broken=broken_replicas(facts, cases),
         lost_nodes=lost_nodes,
         cut_off=outage.cut_off,
         stranded=outage.stranded,

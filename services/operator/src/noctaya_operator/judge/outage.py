@@ -9,24 +9,28 @@ from typing import Final, NamedTuple
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, Phase
 from noctaya_api.gateway_services import SILENT_AFTER, ListedService, UnresponsiveReplica
+from noctaya_api.v1alpha1.base import Condition
+from noctaya_core.examination import Case, Standing
+from noctaya_core.replacement import UNANSWERED, UNANSWERED_AFTER, describe_case, reason_of
 
 from noctaya_operator.cluster.conditions import failure_of
 from noctaya_operator.cluster.crashes import is_loaded
 from noctaya_operator.cluster.symptoms import BackendState, Finding, finding
 from noctaya_operator.facts.facts import NO_CONNECTION, Facts
-from noctaya_operator.facts.usage import placed
+from noctaya_operator.facts.suspects import is_at
+from noctaya_operator.judge.examination import only_errors, remedy
 from noctaya_operator.judge.lost_node import LostNode
 from noctaya_operator.kube.objects import Object, condition_of, key_of
-from noctaya_operator.kube.pods import container_status, ip_of, is_ready, node_of, state_of
+from noctaya_operator.kube.pods import container_status, is_ready, node_of, state_of
 
-_FROM_GATEWAYS: Final = frozenset(
-    {
-        ObservationReason.ENGINE_UNREACHABLE,
-        ObservationReason.ENGINE_UNRESPONSIVE,
-        ObservationReason.REQUESTS_FAILING,
-        ObservationReason.STREAM_SILENT,
-    }
+OF_REQUESTS: Final = frozenset(
+    {ObservationReason.REQUESTS_FAILING, ObservationReason.ENGINE_SILENT, ObservationReason.STREAM_SILENT}
 )
+"""The reasons for an engine that passes its health checks. They say nothing about the next start."""
+_FROM_GATEWAYS: Final = OF_REQUESTS | {
+    ObservationReason.ENGINE_UNREACHABLE,
+    ObservationReason.ENGINE_UNRESPONSIVE,
+}
 _STATUS_LAG: Final = timedelta(seconds=2)
 """By how much a Pod's first Ready=False may follow the start of its container."""
 
@@ -41,7 +45,9 @@ class Outage(NamedTuple):
     """Whether no replica can start until a lost node is back."""
 
 
-def diagnose_outage(facts: Facts, backend: BackendState, found: Finding, nodes: Sequence[LostNode]) -> Outage:
+def diagnose_outage(
+    facts: Facts, backend: BackendState, found: Finding, nodes: Sequence[LostNode], cases: Sequence[Case]
+) -> Outage:
     """Add what nodes and gateways show to `found`, the finding of the Deployment and its Pods."""
     if facts.cache.stranded and not facts.plan.service.spec.cache.replace_stranded:
         message = f"{facts.cache.stranded}; set cache.replaceStranded to download the weights again"
@@ -51,26 +57,54 @@ def diagnose_outage(facts: Facts, backend: BackendState, found: Finding, nodes: 
     reports, before = facts.gateway_health, failure_of(facts.status)
     if reports is None and before and before.reason in _FROM_GATEWAYS and any(map(is_loaded, backend.pods)):
         # A new operator writes nothing until the gateways have had time to answer.
-        former = finding(ObservationReason(before.reason), before.message)
-        return Outage(former, cut_off=backend.ready > 0 and facts.status.phase is Phase.DEGRADED)
+        return _as_before(facts, backend, before)
     reports = reports or ()
     ready = list(filter(is_ready, backend.pods))
     cut_off = bool(ready and reports) and all(
         not report.ready_endpoints and all(_unresponsive(pod, [report]) for pod in ready)
         for report in reports
     )
-    cut_off |= bool(ready) and all(only_errors(pod, reports) for pod in ready)
-    return Outage(min([found, *_of_engines(backend.pods, reports)]), cut_off=cut_off)
+    examined = [(pod, case) for case in cases for pod in backend.pods if is_at(pod, case.address)]
+    if (
+        before
+        and before.reason in OF_REQUESTS
+        and any(case.standing is Standing.ASKED for _, case in examined)
+    ):
+        # A gateway that has yet to reply, such as a new one, makes nothing better.
+        return _as_before(facts, backend, before)
+    closed = [pod for pod, case in examined if case.standing in {Standing.CLOSED, Standing.BROKEN}]
+    cut_off |= bool(ready) and all(pod in closed or only_errors(pod, reports) for pod in ready)
+    findings = [found, *_of_engines(backend.pods, reports), *_of_unanswered(facts, ready, reports)]
+    if of_probes := list(_of_cases(facts, examined)):
+        # A probe says more than the requests of clients.
+        findings = [*of_probes, *(each for each in findings if each.reason not in OF_REQUESTS)]
+    return Outage(min(findings), cut_off=cut_off)
 
 
-def broken_replicas(facts: Facts) -> list[Object]:
-    """Select the replicas that have long answered only with errors, while another replica works."""
-    reports = facts.gateway_health or ()
-    pods = placed(facts.pods)
-    if all(only_errors(pod, reports) for pod in pods):
-        return []
-    overdue = [each for report in reports for each in report.replicas_to_replace(facts.now.timestamp())]
-    return [pod for pod in pods if any(is_at(pod, address) for address in overdue)]
+def _as_before(facts: Facts, backend: BackendState, before: Condition) -> Outage:
+    former = finding(ObservationReason(before.reason), before.message)
+    return Outage(former, cut_off=backend.ready > 0 and facts.status.phase is Phase.DEGRADED)
+
+
+def _of_cases(facts: Facts, examined: Sequence[tuple[Object, Case]]) -> Iterator[Finding]:
+    for pod, case in examined:
+        if case.standing is Standing.ASKED:
+            continue
+        message = describe_case(case, f"the engine in {_name(pod)}", remedy=remedy(facts))
+        if case.standing is Standing.CLOSED and not facts.usage.has_all_gateways:
+            message += "; a gateway that is terminating or out of reach may still have some"
+        yield finding(reason_of(case), message)
+
+
+def _of_unanswered(
+    facts: Facts, ready: Sequence[Object], reports: Sequence[ListedService]
+) -> Iterator[Finding]:
+    if ready and any(report.unanswered_seconds >= UNANSWERED_AFTER for report in reports):
+        yield finding(ObservationReason.ENGINE_SILENT, f"{UNANSWERED}; if that is too long, {remedy(facts)}")
+
+
+def _name(pod: Object) -> str:
+    return f"Pod {key_of(pod).name}" + (f" on node {node}" if (node := node_of([pod])) else "")
 
 
 def _lost_node(
@@ -98,7 +132,7 @@ def _of_engines(pods: Sequence[Object], reports: Sequence[ListedService]) -> Ite
     ready = sum(map(is_ready, pods))
     works = any(report.ready_endpoints > ready or report.progress_seconds == 0 for report in reports)
     for pod in filter(is_loaded, pods):
-        name = f"Pod {key_of(pod).name}" + (f" on node {node}" if (node := node_of([pod])) else "")
+        name = _name(pod)
         failing = _unresponsive(pod, reports)
         if is_ready(pod) and any(replica.reason == NO_CONNECTION for replica in failing):
             which = "gateways" if len(failing) >= len(reports) else "some gateways"
@@ -118,16 +152,6 @@ def _unresponsive(pod: Object, reports: Sequence[ListedService]) -> list[Unrespo
     """The gateways' entries for a Pod whose probes fail."""
     replicas = (replica for report in reports for replica in report.unresponsive)
     return [replica for replica in replicas if is_at(pod, replica.address)]
-
-
-def only_errors(pod: Object, reports: Sequence[ListedService]) -> bool:
-    """Tell whether a gateway gets nothing but server errors from a Pod."""
-    return any(is_at(pod, replica.address) for report in reports for replica in report.failing)
-
-
-def is_at(pod: Object, address: str) -> bool:
-    """Tell whether a replica's host and port are this Pod's."""
-    return address.rpartition(":")[0].strip("[]") == ip_of(pod)
 
 
 def _became_unready(pod: Object) -> bool:

@@ -13,7 +13,7 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
-from noctaya_core.engine.errors import LOG_IS_GONE, MAX_LOG, known_cause
+from noctaya_core.engine.errors import LOG_IS_GONE, MAX_LOG, known_cause, log_excerpt
 from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.cluster.crashes import Crash, engine_failure, last_crash
@@ -58,6 +58,7 @@ class Lookups:
         self.devices = ClaimedDevices(client)
         self._pulled: dict[str, str] = {}
         self._failures: dict[Crash, EngineFailure] = {}
+        self._excerpts: dict[tuple[Key, str], str] = {}
         self._namespaces = ReadCache()
         self._reading_namespace = asyncio.Lock()
         self._nodes = ReadCache()
@@ -99,6 +100,27 @@ class Lookups:
             if len(self._failures) > REMEMBERED:
                 del self._failures[next(iter(self._failures))]
         return self._failures[crash]
+
+    async def engine_logs(self, accused: Mapping[Key, str], replaced: Key | None) -> dict[str, str]:
+        """Read the logs of running engines, once for each case, and return excerpts by the Pod's name.
+
+        That of the `replaced` Pod is included if it was read earlier, since the status may still lack it.
+        """
+        for pod, case_id in accused.items():
+            if (pod, case_id) not in self._excerpts:
+                self._excerpts[pod, case_id] = await self._read_excerpt(pod)
+                if len(self._excerpts) > REMEMBERED:
+                    del self._excerpts[next(iter(self._excerpts))]
+        wanted = {*accused, replaced}
+        return {pod.name: text for (pod, _), text in self._excerpts.items() if pod in wanted}
+
+    async def _read_excerpt(self, pod: Key) -> str:
+        try:
+            async with asyncio.timeout(LOG_TIMEOUT):
+                return log_excerpt(await self._log(pod, previous=False))
+        except (ApiError, TimeoutError) as error:
+            log.info("the log of Pod %s can't be read: %r", pod, error)
+            return ""
 
     async def _read_failure(self, crash: Crash) -> EngineFailure:
         before_restart = self._failures.get(replace(crash, previous=False))

@@ -6,7 +6,7 @@ up to a time before which no later pass can book anything differently.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
@@ -19,10 +19,20 @@ from noctaya_service.process.supervisor import Supervisor
 from noctaya_service.usage.ledger import CLOCK_JUMP, Totals, totals
 from noctaya_service.usage.traffic import creation_time
 
+from noctaya_operator.cluster.symptoms import unreported
 from noctaya_operator.facts.usage import UsageFacts, counts_due, has_traffic, placed, sharing_group, write_due
 from noctaya_operator.kinds import INFERENCE_RUNTIMES
-from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of
-from noctaya_operator.kube.pods import node_of
+from noctaya_operator.kube.objects import (
+    Key,
+    Object,
+    condition_of,
+    deleting,
+    key_of,
+    labels_of,
+    metadata_of,
+    uid_of,
+)
+from noctaya_operator.kube.pods import is_ready, node_of
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.busy_poller import Answers, BusyPoller
 from noctaya_operator.observe.caches import BY_SHARED_DEVICE, Caches
@@ -35,6 +45,8 @@ from noctaya_operator.watched import Watched, operations_addresses
 
 _OVERDUE: Final = timedelta(minutes=1)
 """A Pod that is still terminating this long after its grace period is on a lost node, and is not asked."""
+_DEAD_AFTER: Final = 60.0
+"""Seconds after which a gateway that is neither ready nor answers is taken to have no requests."""
 
 
 @dataclass(kw_only=True)
@@ -117,6 +129,7 @@ class Meter:
             rechecks.append(RETRY_AFTER)
         return UsageFacts(
             health=account.health,
+            has_all_gateways=_has_all(answers, gateways, watched),
             remembered=account.usage,
             now=now,
             jumped_to=wall if abs(wall - max(now, as_of)) > CLOCK_JUMP else None,
@@ -227,6 +240,21 @@ def _health(answers: Answers | None, leaving: Sequence[str]) -> tuple[ListedServ
     if answers is None or answers.asked is None or answers.closing:
         return None
     return tuple(answers.health[url] for url in sorted(answers.health) if url not in leaving)
+
+
+def _has_all(answers: Answers | None, gateways: Mapping[str, Object], watched: Watched) -> bool:
+    """Tell whether each gateway that may have a request reports. A terminating one gets no notices."""
+    heard = answers.health if answers else {}
+    others = (pod for url, pod in gateways.items() if url not in heard or deleting(pod))
+    return all(_is_dead(pod, watched) for pod in others)
+
+
+def _is_dead(gateway: Object, watched: Watched) -> bool:
+    # A gateway that drains is not ready either, but its kubelet says so.
+    if deleting(gateway) and not unreported(gateway):
+        return _overdue(gateway, watched.now)
+    unchanged_for = watched.age(condition_of(gateway, "Ready").get("lastTransitionTime"))
+    return not is_ready(gateway) and unchanged_for >= _DEAD_AFTER
 
 
 def _overdue(pod: Object, now: datetime) -> bool:

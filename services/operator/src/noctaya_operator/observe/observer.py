@@ -23,7 +23,9 @@ from noctaya_operator.cluster.crashes import failed_to_start
 from noctaya_operator.facts.facts import Facts, FrontendFacts, NodeList, without_failed_update
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.facts.replica_download import downloading_pods, replica_downloads
+from noctaya_operator.facts.suspects import accused_pods
 from noctaya_operator.intent.intent import Intent
+from noctaya_operator.intent.repair import replaced_pod
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
 from noctaya_operator.kube.objects import Key, Object, key_of, labels_of
@@ -150,8 +152,10 @@ class Observer:
         update_fit = await self.update_fits.read(service, placing.wait)
         unready = await self.lost_nodes.unready(service, rechecks)
         may_move = any(unready.values()) or any(map(failed_to_start, service.backend_pods))
-        other_nodes = await self.lost_nodes.others(service) if may_move else NodeList()
         usage = await self.meter.read(service, plan.placement.gateway, rechecks)
+        accused = accused_pods(service, usage.health or ())
+        engine_logs = await lookups.engine_logs(accused, replaced_pod(service))
+        other_nodes = await self.lost_nodes.others(service) if may_move or accused else NodeList()
         owner = service_of_weights(service.objects.get(plan.shared_claim, {})) if plan.shared_claim else ""
         return Facts(
             **_values(service),
@@ -166,6 +170,7 @@ class Observer:
             update_fit=update_fit,
             unready_nodes=unready,
             other_nodes=other_nodes,
+            engine_logs=engine_logs,
             namespace_labels=namespace_labels,
             whole_devices=whole_devices,
             replica_removed=self.removals.last(key),

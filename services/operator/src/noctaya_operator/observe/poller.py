@@ -23,6 +23,7 @@ from noctaya_api.gateway_services import (
     ListedService,
     UnresponsiveReplica,
 )
+from noctaya_core.replacement import UNANSWERED_AFTER
 from noctaya_core.scaling.stop_order import rough_age
 from noctaya_service.process.supervisor import Supervisor
 
@@ -131,6 +132,7 @@ def health_of(entry: ListedService) -> ListedService:
             address=replica.address,
             errors=FAILING_ERRORS,
             seconds=REPLACE_AFTER if replica.seconds >= REPLACE_AFTER else FAILING_SECONDS,
+            answered_elsewhere=replica.answered_elsewhere,
         )
         for replica in entry.failing
         if replica.lasting
@@ -140,8 +142,10 @@ def health_of(entry: ListedService) -> ListedService:
         for replica in entry.replicas
         if len(entry.replicas) > 1 and (seconds := rough_age(replica.oldest_seconds))
     )
-    is_overdue = any(replica.seconds >= REPLACE_AFTER for replica in failing)
+    is_overdue = any(replica.answered_elsewhere and replica.seconds >= REPLACE_AFTER for replica in failing)
     sends = entry.progress_seconds is not None and entry.progress_seconds < UNRESPONSIVE_AFTER
+    is_quiet = entry.progress_seconds is None or entry.progress_seconds >= SILENT_AFTER
+    is_unanswered = is_quiet and entry.unanswered_seconds >= UNANSWERED_AFTER
     return ListedService(
         namespace=entry.namespace,
         name=entry.name,
@@ -150,6 +154,10 @@ def health_of(entry: ListedService) -> ListedService:
         adapters=entry.adapters,
         unresponsive=unresponsive,
         failing=failing,
+        suspects=entry.suspects,
+        can_examine=entry.can_examine,
+        answered_probe=entry.answered_probe,
+        unanswered_seconds=UNANSWERED_AFTER if is_unanswered else 0,
         replicas=answering,
         answered_at=entry.answered_at // 10 * 10 if is_overdue else 0,
         # It matters only without a ready replica; otherwise each pause in the traffic would cause a pass.

@@ -81,10 +81,9 @@ _NOTICES: Final = (
     (names.ANNOTATION_LEAVING_REPLICAS, names.LEAVING_REPLICAS_FILE_NAME, names.ENV_LEAVING_REPLICAS_FILE),
     (names.ANNOTATION_RUNNING_REPLICAS, names.RUNNING_REPLICAS_FILE_NAME, names.ENV_RUNNING_REPLICAS_FILE),
 )
-_UPDATE_NOTICES: Final = (
-    (names.ANNOTATION_RUNNING_ENGINE, "running-engine", names.ENV_ENGINE_FILE),
-    (names.ANNOTATION_PROBE, names.RUNNING_REPLICAS_FILE_NAME + FILE_SUFFIX, ""),  # found by its name
-)
+_RUNNING_ENGINE: Final = (names.ANNOTATION_RUNNING_ENGINE, "running-engine", names.ENV_ENGINE_FILE)
+_PROBE: Final = (names.ANNOTATION_PROBE, names.RUNNING_REPLICAS_FILE_NAME + FILE_SUFFIX, "")
+"""No variable names this file: the gateway finds it by its name."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -313,7 +312,7 @@ def trace_headers(defaults: Defaults) -> Iterator[Mounted]:
 
 def notices(*, with_engine: bool = False, with_variants: bool = False) -> Mounted:
     """The annotations by which the operator notifies a gateway Pod, as files."""
-    wanted = [*_NOTICES, *_UPDATE_NOTICES] if with_engine else [*_NOTICES]
+    wanted = [*_NOTICES, _RUNNING_ENGINE, _PROBE] if with_engine else [*_NOTICES, _PROBE]
     if with_variants:
         wanted.append((names.ANNOTATION_VARIANTS, "variants", names.ENV_VARIANTS_FILE))
     items = [

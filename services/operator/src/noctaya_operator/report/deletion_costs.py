@@ -15,7 +15,8 @@ from noctaya_api.gateway_services import ListedService
 from noctaya_core.scaling.stop_order import Loss, loss_of
 
 from noctaya_operator.facts.facts import FrontendFacts
-from noctaya_operator.judge.outage import is_at, only_errors
+from noctaya_operator.facts.suspects import closed_replicas, is_at
+from noctaya_operator.judge.examination import only_errors
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
 from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.plan.turns import FIRST_TO_STOP, NEXT_TO_STOP, deletion_cost
@@ -32,11 +33,12 @@ def deletion_costs(facts: FrontendFacts) -> dict[Key, dict[str, str | None]]:
     pods, reports = facts.active_pods(names.LABEL_LLMSERVICE), facts.gateway_health
     yielding = set(map(key_of, yielding_pods(facts)))
     wanted: dict[Key, str | None] = {}
+    closed = closed_replicas(facts)
     working = []
     for pod in pods:
         if key_of(pod) in yielding:
             wanted[key_of(pod)] = FIRST_TO_STOP
-        elif only_errors(pod, reports or ()):
+        elif only_errors(pod, reports or ()) or any(is_at(pod, address) for address in closed):
             wanted[key_of(pod)] = NEXT_TO_STOP
         elif _written(pod) in {FIRST_TO_STOP, *_FORMER}:
             wanted[key_of(pod)] = None

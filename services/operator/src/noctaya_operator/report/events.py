@@ -18,7 +18,7 @@ from noctaya_api.conditions import (
     StepReason,
 )
 from noctaya_api.keep import KeepState
-from noctaya_api.v1alpha1.llmservice_repair import RepairState
+from noctaya_api.v1alpha1.llmservice_repair import RepairState, ReplacedEngine
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.llmservice_status import (
     ActivationOutcome,
@@ -98,12 +98,30 @@ def _verification(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Even
         yield Event("Normal", EventReason.UPDATE_VERIFIED, EventAction.OBSERVE_ACTIVATION, note)
 
 
+def newly_replaced(old: LLMServiceStatus, new: LLMServiceStatus) -> ReplacedEngine | None:
+    """Find the engine that was replaced between two statuses."""
+    before = old.repair
+    after = new.repair
+    if after is None or after.replaced is None:
+        return None
+    if before is None:
+        return after.replaced
+    if before.replaced is None:
+        # An older CRD drops the field, so its absence alone proves nothing.
+        return after.replaced if before.since < after.replaced.time else None
+    return after.replaced if before.replaced.pod != after.replaced.pod else None
+
+
 def _repairs(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
     """Yield an Event for each step of a repair, and one for its result."""
     before, after = old.repair, new.repair
+    if replaced := newly_replaced(old, new):
+        yield Event("Warning", EventReason.ENGINE_REPLACED, EventAction.REPAIR, replaced.message)
     if after is None or after.state is RepairState.SUPERSEDED:
         return
     if before is not None and (before.since, before.message) == (after.since, after.message):
+        return
+    if replaced and replaced.message == after.message:
         return
     if after.state is RepairState.REPAIRED:
         yield Event("Normal", EventReason.REPAIRED, EventAction.REPAIR, after.message)

@@ -1,4 +1,4 @@
-"""`status.lastFailure`: what an engine said when it ended by itself, for as long as that matters."""
+"""What an engine said before it crashed or was replaced, which the status keeps while it matters."""
 
 from __future__ import annotations
 
@@ -7,10 +7,13 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api.v1alpha1.llmservice_repair import RepairStatus
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
 
 from noctaya_operator.cluster.crashes import failed_to_start
 from noctaya_operator.cluster.symptoms import RESTARTS
+from noctaya_operator.facts.facts import Facts
+from noctaya_operator.intent.repair import with_log
 from noctaya_operator.kube.objects import Object, condition_of, key_of, time_of
 from noctaya_operator.kube.pods import container_runs, container_status, is_ready
 
@@ -32,6 +35,16 @@ def last_failure(
         if key_of(pod).name == before.pod or ready is None or ready >= failed:
             return None
     return before
+
+
+def shown_repair(facts: Facts, repair: RepairStatus | None) -> RepairStatus | None:
+    """Make `status.repair` from the record, which lacks the log of the engine that was replaced."""
+    if repair is None or repair.replaced is None:
+        return repair
+    pod = repair.replaced.pod
+    shown = facts.status.repair.replaced if facts.status.repair else None
+    kept = shown.log if shown and shown.pod == pod else None
+    return with_log(repair, kept or facts.engine_logs.get(pod) or None)
 
 
 def unstable_for(failure: EngineFailure | None, pods: Sequence[Object], now: datetime) -> float | None:

@@ -41,6 +41,7 @@ from noctaya_operator.cluster.conditions import FAILURE_DELAY, failure_of
 from noctaya_operator.decide.outcome import Outcome
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.facts.pod_wait import SENTENCES
+from noctaya_operator.judge.outage import OF_REQUESTS
 from noctaya_operator.judge.prewarm import prewarm_failure, size_text
 from noctaya_operator.judge.standby import residents
 from noctaya_operator.judge.verdict import Failed, Progressing
@@ -81,6 +82,7 @@ STUCK_AFTER: Final = timedelta(seconds=30)
 """A Pod that outlasts its grace period by this much may never go, as on a lost node."""
 _TRYING: Final = "a new revision of the model is starting"
 _REPAIRING: Final = "the model has failed to start, and is being repaired"
+_REPLACING: Final = "the model has stopped answering, and its engine is being replaced"
 _GOING_BACK: Final = "the new revision of the model has failed, and the last good one is starting"
 
 
@@ -155,7 +157,7 @@ def _failures(
         # A replica that can move to another node will answer.
         if outcome.judgment.stranded:
             yield found.for_clients, delay
-    elif found.hard:
+    elif found.hard and found.reason not in OF_REQUESTS:
         # An engine that runs again may load this time.
         if outcome.hopeless or not (outcome.backend.trying or outcome.judgment.downloading):
             yield found.for_clients, delay
@@ -272,7 +274,8 @@ def repair_hold(facts: FrontendFacts, outcome: Outcome) -> UpdateHold | None:
             again = min(left, RENEW_SECONDS)
         case _:
             return None
-    return UpdateHold(message=_REPAIRING, hides_failures=False, requeue_after=again)
+    message = _REPLACING if repair.replaced else _REPAIRING
+    return UpdateHold(message=message, hides_failures=False, requeue_after=again)
 
 
 def _is_start_under_way(facts: FrontendFacts, outcome: Outcome) -> bool:

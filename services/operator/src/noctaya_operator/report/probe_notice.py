@@ -1,33 +1,40 @@
-"""Turns the order for a probe into the notice that gateways get."""
+"""Makes the notice that tells gateways which replicas to probe, and which get no requests."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import suppress
 from typing import Final
 
-from noctaya_api import names
 from noctaya_api.messages.probe import Mode, ProbeNotice, Replica
 from noctaya_api.messages.turns import STALE_SECONDS
-from pydantic import ValidationError
+from noctaya_core.examination import to_close
 
 from noctaya_operator.facts.facts import Facts, FrontendFacts
+from noctaya_operator.facts.suspects import closed_replicas, sent_notices
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.start import time_to_answer
-from noctaya_operator.kube.objects import annotations_of, uid_of
+from noctaya_operator.kube.objects import uid_of
 from noctaya_operator.kube.pods import active, ip_of, is_ready
 from noctaya_operator.plan.revision import Update, stamp_of
-from noctaya_operator.render import shards
 
 COMPARE_HOLD: Final = 2.0
 """Seconds for which the probe of a revision that has served may keep requests waiting."""
+_EMPTY: Final = ProbeNotice()
 
 
 def probe_notice(facts: FrontendFacts, judgment: Judgment) -> ProbeNotice | None:
     """Make the notice; None if gateways may use every replica and have nothing to find out."""
-    if not isinstance(facts, Facts):
+    if isinstance(facts, Facts):
+        of_update = _of_update(facts, judgment)
+        closed = to_close(judgment.cases)
+    else:
         # The pass of a refused service doesn't know which revision runs.
-        return next(_sent_notices(facts), None)
+        of_update = next(sent_notices(facts), None)
+        closed = closed_replicas(facts)
+    notice = (of_update or _EMPTY).model_copy(update={"closed": closed})
+    return None if notice == _EMPTY else notice
+
+
+def _of_update(facts: Facts, judgment: Judgment) -> ProbeNotice | None:
     probe = judgment.probe
     update = facts.update
     if update is None:
@@ -89,15 +96,8 @@ def _barred(facts: Facts, update: Update, judgment: Judgment) -> dict[str, str]:
         in_use.add(facts.live_stamp)
     others = {uid_of(pod): pod for pod in filter(ip_of, facts.engines) if stamp_of(pod) not in in_use}
     unproven = set(map(uid_of, facts.abandoned))
-    for notice in _sent_notices(facts):
+    for notice in sent_notices(facts):
         unproven.update(notice.barred)
         if notice.mode is Mode.PROVE:
             unproven.update(replica.id for replica in notice.replicas)
     return {uid: ip_of(others[uid]) for uid in sorted(unproven.intersection(others))}
-
-
-def _sent_notices(facts: FrontendFacts) -> Iterator[ProbeNotice]:
-    texts = [annotations_of(pod).get(names.ANNOTATION_PROBE) for pod in facts.gateway_pods]
-    for text in filter(None, (facts.membership.files.get(shards.PROBE), *texts)):
-        with suppress(ValidationError):
-            yield ProbeNotice.model_validate_json(text)

@@ -44,6 +44,7 @@ from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.judge.activation_record import recent
 from noctaya_operator.judge.admission import PodRefusal
 from noctaya_operator.judge.failed_start import in_force
+from noctaya_operator.judge.outage import OF_REQUESTS
 from noctaya_operator.judge.prewarm import prewarm_failure, with_progress
 from noctaya_operator.judge.protection import protection, rotation_begins, unreadable_keys
 from noctaya_operator.judge.standby import describe, ready_phase, reason_of, waits_for_device
@@ -54,11 +55,10 @@ from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.report.document import why_no_fallback
 from noctaya_operator.report.ignored_settings import ignored_settings
-from noctaya_operator.report.last_failure import last_failure
+from noctaya_operator.report.last_failure import last_failure, shown_repair
 from noctaya_operator.report.turns import turn_status
 from noctaya_operator.watched import Membership
 
-_OF_REQUESTS: Final = {ObservationReason.REQUESTS_FAILING, ObservationReason.STREAM_SILENT}
 _NO_WAKE: Final = {Reason.SCALER_NOT_READY, Reason.SCALED_OBJECT_NOT_READY, Reason.SCALED_OBJECT_PAUSED}
 """Reasons of AutoscalingReady for which a request would start no replica."""
 _OF_THE_SCALED_OBJECT: Final = {
@@ -146,7 +146,7 @@ def succeeded(facts: Facts, outcome: Outcome) -> LLMServiceStatus:
         conditions=set_conditions(service, conditions, verdicts, facts.now),
         refused_pod=troubles[0].refused_pod if troubles else None,
         failed_start=failed,
-        repair=outcome.orders.repair,
+        repair=shown_repair(facts, outcome.orders.repair),
         model=_model(before, facts.plan, outcome),
         prewarm=outcome.prewarm,
         last_activation=next(iter(outcome.activations), None),
@@ -225,7 +225,7 @@ def unforeseen(service: Object, error: Exception, *, now: datetime) -> LLMServic
 def _stalling(status: LLMServiceStatus, outcome: Outcome) -> Verdict | None:
     """The failure that makes the service Stalled if it lasts. Failed requests fail no installation."""
     failure = failure_of(status)
-    if failure is None or failure.reason in _OF_REQUESTS:
+    if failure is None or failure.reason in OF_REQUESTS:
         return None
     if _shown_refusal(outcome) and status.phase is not Phase.DEGRADED:
         return None  # Flux would roll back a service that works

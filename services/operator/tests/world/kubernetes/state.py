@@ -19,7 +19,7 @@ from noctaya_operator.kube.resources import EVENTS, PODS, Resource
 from world.files import Disk
 from world.journal import Journal
 from world.machine import monotonic, timestamp
-from world.outside import Outside
+from world.outside import Defect, Outside
 
 if TYPE_CHECKING:
     from world.kubernetes.containers import Container
@@ -52,6 +52,8 @@ class Node:
     """Its container runtime doesn't know the GPUs, so no engine's container is created."""
     has_occupied_gpus: bool = False
     """A process that Kubernetes doesn't know holds their memory."""
+    defect: Defect | None = None
+    """What each engine that starts here gets."""
     images: set[str] = field(default_factory=set)
     host_paths: dict[str, Disk] = field(default_factory=lambda: defaultdict(Disk))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import asdict, dataclass
 
 from noctaya_kit.simulation.connections import Connection
@@ -19,6 +20,8 @@ from world.programs.lora import BY_FAMILY, Lora, Refused
 
 IMPORT_SECONDS = 3
 STOP_SECONDS = 2
+BAD_CLIENT = "bad client"
+"""The `user` whose requests give 500 on a healthy engine."""
 
 
 @dataclass(frozen=True)
@@ -51,7 +54,7 @@ async def engine(container: Container, received: list[Received]) -> None:
     container.state.journal.starts.append(start)
     try:
         file = start.file = await _find_weights(container, model)
-        defect = image.defect or file.weights.defect
+        defect = image.defect or file.weights.defect or container.pod.node.defect
         await _load(container, file, defect)
     except _Damaged as ending:
         start.obstacle = ending.obstacle
@@ -164,6 +167,7 @@ class Engine:
         self._received = received
         self.lora = lora
         self._key = container.value("--api-key", container.env.get("VLLM_API_KEY", ""))
+        self._slots: AbstractAsyncContextManager[None] = nullcontext()
         self._warm_at: float | None = None
         self._ending = asyncio.get_running_loop().create_future()
 
@@ -178,6 +182,10 @@ class Engine:
 
     def crash(self) -> None:
         self._end(Exit(1, "RuntimeError: CUDA error: an illegal memory access was encountered"))
+
+    def limit_slots(self, slots: int) -> None:
+        """Work on only so many requests at once. To the others, the engine looks stuck."""
+        self._slots = asyncio.Semaphore(slots)
 
     def accept(self) -> asyncio.Protocol:
         return Connection(self)
@@ -217,7 +225,8 @@ class Engine:
             return
         self._received.append(Received(self._container.pod, path, members, monotonic()))
         self._warm_at = self._warm_at or monotonic() + self._file.weights.first_answer_seconds
-        await asyncio.sleep(max(0, self._warm_at - monotonic()) + members.get("seconds", 0.1))
+        async with self._slots:
+            await asyncio.sleep(max(0, self._warm_at - monotonic()) + members.get("seconds", 0.1))
         self._container.state.stale.set()
         is_probe = "user" not in members
         match self.defect:
@@ -235,6 +244,8 @@ class Engine:
                 connection.reply(500, {"error": {"message": "Internal Server Error"}})
             case Defect.NEVER_ANSWERS:
                 await asyncio.Event().wait()
+            case _ if members.get("user") == BAD_CLIENT:
+                connection.reply(500, {"error": {"message": "the grammar can't be parsed"}})
             case _:
                 choice = {
                     "index": 0,

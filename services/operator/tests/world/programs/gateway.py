@@ -20,6 +20,7 @@ import noctaya_gateway.reports.reporter
 import noctaya_gateway.routing.router
 import noctaya_gateway.routing.table
 from noctaya_api import names
+from noctaya_api.gateway_services import parse_service_list
 from noctaya_gateway import lifecycle, wiring
 from noctaya_gateway.backends.pool import Pools
 from noctaya_gateway.bodies.budget import BufferBudget
@@ -28,12 +29,13 @@ from noctaya_gateway.reports import status
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_kit.simulation.gateway import Door
 from noctaya_kit.simulation.processes import Process
-from noctaya_operator.observe.poller import ErrorStatus
+from noctaya_operator.observe.poller import ErrorStatus, Unanswered
 from noctaya_service.process.supervisor import Supervisor
 from pydantic import ValidationError
 
 from world.kubernetes.containers import Container, Exit
 from world.kubernetes.network import Network
+from world.kubernetes.state import Pod
 from world.machine import wall
 from world.programs.scaler import Aggregate, Scaler
 
@@ -112,6 +114,9 @@ class Gateway(Door):
         self, container: Container, network: Network, process: Process, settings: GatewaySettings
     ) -> None:
         super().__init__(process)
+        self.answers_operator = True
+        self.is_older = False
+        """Whether its reports lack what release 0.11 doesn't know."""
         self._container = container
         self._network = network
         self._settings = settings
@@ -164,7 +169,9 @@ class Gateway(Door):
                 aggregate.report(self, {})
 
     async def page(self, path: str, service: str | None) -> bytes | str:
-        """Answer the operator. Raises ErrorStatus."""
+        """Answer the operator. Raises Unanswered."""
+        if not self.answers_operator:
+            raise Unanswered("no answer")
         with self._process.entered():
             return await self._page(path, service)
 
@@ -178,7 +185,8 @@ class Gateway(Door):
             case names.PATH_ACTIVATIONS:
                 return status.list_activations([each.timeline for each in chosen]).to_json()
             case names.PATH_SERVICES:
-                return await status.list_services(self.services, chosen)
+                page = await status.list_services(self.services, chosen)
+                return _as_older(page) if self.is_older else page
             case names.PATH_USAGE:
                 name = self._settings.gateway_id
                 return await status.report_usage(
@@ -190,6 +198,16 @@ class Gateway(Door):
 
     def close_listeners(self) -> None:
         del self._container.servers[_port(self._settings.listen_addr)]
+
+
+def gateway_in(pod: Pod) -> Gateway:
+    servers = (server for container in pod.containers.values() for server in container.servers.values())
+    return next(server for server in servers if isinstance(server, Gateway))
+
+
+def _as_older(page: bytes) -> str:
+    newer = {"services": {"__all__": {"suspects", "can_examine", "answered_probe"}}}
+    return parse_service_list(page).model_dump_json(by_alias=True, exclude=newer)
 
 
 def _port(address: str) -> int:

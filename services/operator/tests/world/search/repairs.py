@@ -19,7 +19,14 @@ Findings = Iterator[tuple[str, float, object]]
 
 
 def repairs_do_no_harm(record: Record) -> Iterator[Broken]:
-    rules = (same_weights_return, nothing_loops, others_serve_on, peoples_files_stay, healthy_wakes_are_plain)
+    rules = (
+        same_weights_return,
+        nothing_loops,
+        others_serve_on,
+        peoples_files_stay,
+        healthy_wakes_are_plain,
+        healthy_engines_stay,
+    )
     for name in record.replicas:
         for rule in rules:
             for title, moment, evidence in rule(record, name):
@@ -94,6 +101,14 @@ def healthy_wakes_are_plain(record: Record, name: str) -> Findings:
         for each in work:
             if request.sent_at <= each.at <= request.ended_at:
                 yield "12. a healthy wake asks the hub, or hashes weights", each.at, each.pod.name
+
+
+def healthy_engines_stay(record: Record, name: str) -> Findings:
+    """10. Only an engine with a defect is replaced."""
+    replaced = {each.get("repair", {}).get("replaced", {}).get("pod") for each in record.statuses(name)}
+    for stop in record.stops:
+        if stop.pod.name in replaced and stop.pod not in record.defective:
+            yield "10. a healthy engine is replaced", stop.at, stop.pod.name
 
 
 # The exceptions

@@ -194,6 +194,11 @@ class Stage(Faults):
         self._sent.append(spawn(self._request(name, seconds)))
         self._sent += [spawn(self._request(name, 1, each)) for each in adapters_of(self._versions[-1][name])]
 
+    async def give_up(self, name: str, times: int) -> None:
+        """So many clients leave after 30 s, one after another. No rule asks for their answers."""
+        for _ in range(times):
+            await self._world.ask(name, patience=30)
+
     async def ask(self, name: str) -> Answer:
         """Wait for an answer. Where the owner has cold requests rejected, the client tries again."""
         is_rejected = field(self._versions[-1][name], "endpoint.coldStart.mode") == "reject"

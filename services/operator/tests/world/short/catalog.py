@@ -37,6 +37,7 @@ _RETRY = f"annotations.{names.ANNOTATION_RETRY_UPDATE}"
 
 _CUT = "a running answer ends with its engine"
 _NO_GPU = "no GPU works"
+_ONLY_REQUESTS_SHOW = "only failed requests show the fault"
 _NO_WAY_BACK = "the edit can't work, and its owner allows no rollback"
 _NO_WEIGHTS = "the weights are nowhere to be had"
 _SLEEPS = "its owner keeps it asleep"
@@ -202,6 +203,12 @@ _BESIDE_THE_ENGINE = [
     Incident("kept asleep and released", [*service({KEEP: "asleep"}), ("pause", 120), ("look",), ("undo",)]),
     _awake(Incident("stopped", [("stop", "chat"), ("pause", 150), ("look",)])),
 ]
+_BEGINS_TO_FAIL = Incident(
+    "engine begins to answer 500",
+    [("spoil_engine", "chat", "ANSWERS_500"), *[("send", "chat", 1), ("pause", 5)] * 4],
+    unanswered=_ONLY_REQUESTS_SHOW,
+    states=(AWAKE,),
+)
 _WITHOUT_A_POLICY = [
     _NEW_IMAGE,
     _NEW_WEIGHTS,
@@ -266,8 +273,19 @@ _WITHOUT_A_POLICY = [
             lasts=900,
         )
     ),
-    Incident("engine begins to answer 500", [("spoil_engine", "chat", "ANSWERS_500")], states=(AWAKE,)),
-    Incident("engine hangs", [("spoil_engine", "chat", "NEVER_ANSWERS")], states=(AWAKE,)),
+    _BEGINS_TO_FAIL,
+    *_disturbed(_BEGINS_TO_FAIL),
+    Incident(
+        "engine hangs",
+        [
+            *service({"endpoint.stallTimeout": "2m"}),
+            ("pause", 120),
+            ("spoil_engine", "chat", "NEVER_ANSWERS"),
+            ("give_up", "chat", 6),
+        ],
+        cause="did not answer a test request",
+        states=(AWAKE,),
+    ),
 ]
 _KEYS_CHANGED = Incident(
     "new keys", [*service({"endpoint.authentication": settings.NEW_KEYS}), ("pause", 30)], restarts=False
@@ -408,7 +426,7 @@ _ON_TWO_GPUS = [
 _ONE_FAILS = Incident(
     "one of them answers 500",
     [("spoil_engine", "chat", "ANSWERS_500"), *[("send", "chat", 5), ("send", "chat", 5), ("pause", 20)] * 6],
-    unanswered="only failed requests show the fault",
+    unanswered=_ONLY_REQUESTS_SHOW,
     states=(AWAKE,),
 )
 _SHARE = Incident(

@@ -21,12 +21,7 @@ _UNANSWERED = "14. a request is not answered"
 
 KNOWN_FAULTS = [
     KnownFault(
-        "The only replica is not replaced when it hangs or gives only errors.",
-        ["Replace: engine begins to answer 500, awake", "Replace: engine hangs, awake"],
-        [_UNANSWERED],
-    ),
-    KnownFault(
-        "Without a policy, the status stays green for an image that answers each of a few requests with 500.",
+        "Without a policy, the status stays green for an image whose Pods each fail at most two requests.",
         ["Replace: image that answers 500, asleep"],
         ["4. the status is green without an answer", "16. no red status names the cause"],
     ),

@@ -7,8 +7,8 @@ from dataclasses import replace
 from noctaya_core.adapter_verdicts import UNTRIED, reported_verdicts
 
 from noctaya_operator.facts.facts import Facts
+from noctaya_operator.facts.suspects import is_at
 from noctaya_operator.judge.adapters import loaded_replicas
-from noctaya_operator.judge.outage import is_at
 from noctaya_operator.plan.adapter_record import AdapterRecord, launch_id
 
 

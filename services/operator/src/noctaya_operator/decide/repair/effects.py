@@ -13,6 +13,7 @@ from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus
 from noctaya_operator.cluster.crashes import creation_failure, engine_started, last_crash
 from noctaya_operator.cluster.symptoms import Finding, finding
 from noctaya_operator.decide.repair import check
+from noctaya_operator.decide.repair.broken import blame_of_broken, remember_answer, removals
 from noctaya_operator.decide.repair.steps import AVOID_FOR, witnesses
 from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
 from noctaya_operator.facts.facts import Facts
@@ -48,7 +49,9 @@ def repair_writes(
     facts: Facts, judgment: Judgment, plan: ServicePlan, repair: RepairStatus | None
 ) -> Iterator[Write]:
     """Yield the writes for the check, and remove the Pods that would only sit out a back-off or a drain."""
-    yield from check.job_writes(facts, plan, repair, blame_among(judgment.pods))
+    yield from check.job_writes(facts, plan, repair, blame_among(judgment.pods) or blame_of_broken(judgment))
+    yield from removals(judgment, repair)
+    yield from remember_answer(facts, judgment)
     for pod in (*_outdated_pods(facts, judgment, repair), *_idly_draining(facts, repair)):
         ref = ObjectRef(PODS, key_of(pod))
         yield Write(Verb.DELETE_NOW, ref, StepReason.DELETE_FAILING_POD, pod, optional=True)

@@ -2,7 +2,7 @@
 
 Repairing    a Job checks the cache, or downloads the weights
 Starting     the step is done, and the next start shows whether it has helped
-Repaired     a replica has turned ready since, so another failure gets all steps again
+Repaired     a replica has turned ready since, so another failed start gets all steps again
 Failed       no step is left
 Superseded   an edit has changed the engine or its weights
 """
@@ -17,8 +17,10 @@ from noctaya_api import names
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus, RepairStep
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome
+from noctaya_core.replacement import replacements_in_a_row
 
 from noctaya_operator.decide.repair import check, words
+from noctaya_operator.decide.repair.broken import next_broken, record_of, step_for
 from noctaya_operator.decide.update.record import downloaded_commit
 from noctaya_operator.decide.weights import is_cache_lost
 from noctaya_operator.defaults import MAX_INT32
@@ -27,6 +29,7 @@ from noctaya_operator.intent.consent import job_hash
 from noctaya_operator.intent.jobs import brings
 from noctaya_operator.intent.repair import is_checking, is_downloading, is_open, stored_repair
 from noctaya_operator.judge.diagnosis import Blame, Diagnosis, Suspect, blame_among, has_served, last_load
+from noctaya_operator.judge.examination import BrokenReplica
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.lost_node import has_other_node
 from noctaya_operator.judge.start import CLUSTER_DELAY
@@ -35,7 +38,7 @@ from noctaya_operator.kube.objects import Object, changed_at, uid_of
 from noctaya_operator.kube.pods import is_ready, node_of
 from noctaya_operator.plan.download import JobState, job_state, last_report
 from noctaya_operator.plan.hashes import short_hash
-from noctaya_operator.plan.revision import inputs_of, stamp_of
+from noctaya_operator.plan.revision import stamp_of
 from noctaya_operator.watched import pods_of
 
 AVOID_FOR: Final = 24 * 3600.0
@@ -62,7 +65,10 @@ def next_repair(facts: Facts, judgment: Judgment) -> RepairStatus | None:
         if repair.state is RepairState.REPAIRING:
             return repair
     found = blame_among(witnesses(facts, judgment, repair))
-    return repair if found is None else _answer(found, repair, facts)
+    answer = repair if found is None else _answer(found, repair, facts)
+    if answer == repair and (replica := next_broken(judgment, repair)):
+        return _answer_broken(replica, repair, facts)
+    return answer
 
 
 def witnesses(facts: Facts, judgment: Judgment, repair: RepairStatus | None) -> list[Diagnosis]:
@@ -125,6 +131,28 @@ def _answer(found: Blame, before: RepairStatus | None, facts: Facts) -> RepairSt
     return _enter(RepairState.FAILED, repair, words.failed(repair, found, facts.plan), facts)
 
 
+def _answer_broken(replica: BrokenReplica, before: RepairStatus | None, facts: Facts) -> RepairStatus | None:
+    """Answer a replica that has stopped answering. If the fault has returned, its last repair goes on."""
+    repair = _new(facts, before)
+    if before and replacements_in_a_row(before.replaced, facts.now) and not _is_superseded(before, facts):
+        repair = before
+    step = step_for(replica.pod, repair, facts)
+    if step is None:
+        return before
+    replaced = record_of(replica, repair.replaced, facts)
+    # One broken engine says nothing against its node.
+    repair = repair.model_copy(update={"node": replaced.node if replaced.count > 1 else None})
+    if step is RepairStep.CHECK:
+        return _take(step, repair, facts)
+
+    repair = repair.model_copy(update={"replaced": replaced})
+    if repair.steps[-1:] != [step]:  # the list must not grow with each further Pod
+        repair = _take(step, repair, facts)
+    return (
+        repair if step is RepairStep.NODE else _enter(RepairState.STARTING, repair, replaced.message, facts)
+    )
+
+
 def _take(step: RepairStep, repair: RepairStatus, facts: Facts) -> RepairStatus:
     changes: dict[str, object] = {"steps": [*repair.steps, step]}
     state = RepairState.STARTING
@@ -160,7 +188,7 @@ def _is_superseded(repair: RepairStatus, facts: Facts) -> bool:
     # Other settings need the same download, and a revision that is tried may not stay.
     if is_downloading(repair) or facts.can_roll_back:
         return False
-    return repair.revision != _revision(facts)
+    return repair.revision != facts.revision
 
 
 def _follow_download(repair: RepairStatus, facts: Facts) -> RepairStatus:
@@ -169,7 +197,7 @@ def _follow_download(repair: RepairStatus, facts: Facts) -> RepairStatus:
         return repair
     report = last_report(pods_of(job, facts.pods))
     if _has_download(facts):
-        repair = repair.model_copy(update={"revision": _revision(facts)})
+        repair = repair.model_copy(update={"revision": facts.revision})
         return _enter(RepairState.STARTING, repair, words.downloaded(repair, report), facts)
 
     if _is_unplaced(pods_of(job, facts.pods), facts) and not facts.backend.serving:
@@ -261,7 +289,7 @@ def _new(facts: Facts, before: RepairStatus | None) -> RepairStatus:
         steps=[],
         since=time_text(facts.now),
         message="",
-        revision=_revision(facts),
+        revision=facts.revision,
         weights=_weights(facts),
         avoided_node=before.avoided_node if before else None,
     )
@@ -279,10 +307,6 @@ def _repaired(repair: RepairStatus, facts: Facts) -> RepairStatus:
 def _enter(state: RepairState, repair: RepairStatus, message: str, facts: Facts) -> RepairStatus:
     since = time_text(facts.now)
     return repair.model_copy(update={"state": state, "message": message, "since": since, "obstacle": None})
-
-
-def _revision(facts: Facts) -> str:
-    return inputs_of(facts.plan.service, facts.plan.runtime).revision
 
 
 def _weights(facts: Facts) -> str:

@@ -13,11 +13,11 @@ from noctaya_operator.plan.service import ServicePlan
 SUPERSEDED: Final = "the service or its runtime was edited during the repair"
 _BEGUN: Final = {
     RepairStep.REFILL: "the weights are missing from the cache, so they are downloaded again",
-    RepairStep.CHECK: "the engine fails to start on node {node}, so its cache is checked",
+    RepairStep.CHECK: "the engine {fails} on node {node}, so its cache is checked",
     RepairStep.WEIGHTS: "the cached weights differ from their download, so they are downloaded again",
-    RepairStep.KERNELS: "the engine fails to start, so it is tried without its compiled kernels",
-    RepairStep.NODE: "the engine fails to start on node {node}, so it is tried on another node",
-    RepairStep.POD: "the engine fails to start on node {node}, so it is tried in a new Pod",
+    RepairStep.KERNELS: "the engine {fails}, so it is tried without its compiled kernels",
+    RepairStep.NODE: "the engine {fails} on node {node}, so it is tried on another node",
+    RepairStep.POD: "the engine {fails} on node {node}, so it is tried in a new Pod",
 }
 _DONE: Final = {
     RepairStep.REFILL: "the missing weights were downloaded again",
@@ -33,7 +33,8 @@ def begun(repair: RepairStatus) -> str:
     step = repair.steps[-1]
     if step is RepairStep.CHECK and repair.check_error and repair.owner:
         return f"{checked(repair)}; it is repeated as user {repair.owner}"
-    text = _BEGUN[step].format(node=repair.node)
+    fails = "keeps failing" if repair.replaced else "fails to start"
+    text = _BEGUN[step].format(node=repair.node, fails=fails)
     return f"{text}; {checked(repair)}" if repair.check_error else text
 
 
@@ -75,4 +76,6 @@ def failed(repair: RepairStatus, found: Blame, plan: ServicePlan) -> str:
 
 def _done(repair: RepairStatus) -> str:
     node = f"node {repair.avoided_node}" if repair.avoided_node else "a node for a while"
-    return " and ".join(_DONE[step].format(node=node) for step in repair.steps if step in _DONE)
+    return " and ".join(
+        _DONE[step].format(node=node) for step in dict.fromkeys(repair.steps) if step in _DONE
+    )

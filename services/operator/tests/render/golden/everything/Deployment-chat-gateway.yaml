@@ -204,6 +204,10 @@ spec:
             fieldRef:
               apiVersion: v1
               fieldPath: metadata.annotations['serving.noctaya.io/running-replicas']
+          - path: running-replicas-probe
+            fieldRef:
+              apiVersion: v1
+              fieldPath: metadata.annotations['serving.noctaya.io/probe']
       - name: client-auth
         secret:
           secretName: keys

@@ -171,3 +171,7 @@ spec:
             fieldRef:
               apiVersion: v1
               fieldPath: metadata.annotations['serving.noctaya.io/running-replicas']
+          - path: running-replicas-probe
+            fieldRef:
+              apiVersion: v1
+              fieldPath: metadata.annotations['serving.noctaya.io/probe']
