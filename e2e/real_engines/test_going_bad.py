@@ -1,19 +1,21 @@
 """Real engines that pass their health checks and stop answering come back without a person."""
 
-from contextlib import closing, suppress
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
-import httpx
 import psutil
 import pytest
 from noctaya_engine_contract.families import VLLM
-from noctaya_engine_contract.going_bad import FALLBACK, MODEL, PATIENCE, faulty_run
+from noctaya_engine_contract.going_bad import FALLBACK, MODEL, faulty_run
 from noctaya_engine_contract.one_command import QUESTION, ask
 from noctaya_engine_contract.run import Run
 from noctaya_kit import until
 from noctaya_small_models.catalogue import MAIN
 
 pytestmark = [pytest.mark.xdist_group("others"), pytest.mark.timeout(900)]
+CLIENTS = 8
+"""Their waits add up, so one round of them raises a suspicion."""
 
 
 def test_a_llama_server_that_gives_only_errors_is_replaced(tmp_path: Path) -> None:
@@ -60,8 +62,9 @@ def test_a_vllm_with_a_suspended_core_is_replaced(tmp_path: Path, has_liveness: 
     body = {"model": MAIN, "messages": QUESTION, "max_tokens": 1}
 
     def is_replaced() -> bool:
-        with suppress(httpx.TimeoutException):
-            run.http.post("/v1/chat/completions", json=body, timeout=PATIENCE)
+        with ThreadPoolExecutor(CLIENTS) as pool:
+            for _ in range(CLIENTS):
+                pool.submit(run.http.post, "/v1/chat/completions", json=body, timeout=10)
         return not core.is_running()
 
     with closing(Run(VLLM, tmp_path, stub_neighbour=True)) as run:

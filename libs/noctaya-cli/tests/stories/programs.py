@@ -116,6 +116,8 @@ class LlamaServer(Engine):
         self.log = log
         self.connections: list[Connection] = []
         self.hangs = False
+        self.fails_clients = False
+        """Whether it answers only the probe."""
         self.fault: Fault | None = None
         self._build = Build(self.program.read_text())
         self._weights: BinaryIO | None = None
@@ -207,6 +209,8 @@ class LlamaServer(Engine):
                 pass
             case _ if self.fault is Fault.ERRORS or POISON in str(request):
                 self.say("llama_decode: failed to decode, ret = -3")
+                connection.reply(500, {"error": {"message": "Compute error"}})
+            case _ if self.fails_clients and "max_tokens" not in request:
                 connection.reply(500, {"error": {"message": "Compute error"}})
             case Build.DIES_AT_A_REQUEST:
                 self._fail("CUDA error: an illegal memory access was encountered")

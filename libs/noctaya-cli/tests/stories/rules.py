@@ -149,13 +149,12 @@ async def _check_model(stage: Stage, name: str) -> Answer:
 
 
 async def _state_after(stage: Stage, answer: Answer) -> RunState:
-    """One request may be the client's fault, so only a row of errors or a long wait must show."""
+    """One request may be the client's fault, so only a row of errors or of waits must show."""
     if answer.status not in {0, 500, 502, 504}:
         return await stage.computer.state()
-    for _ in range(3):
-        await stage.send(answer.name)
+    for _ in range(5):
+        await stage.answer(answer.name, patience=30)
         await asyncio.sleep(SETTLING)
-    await asyncio.wait(stage.requests, timeout=RECOVERY)
     state = await stage.computer.state()
     await _end_faults(stage)
     return state

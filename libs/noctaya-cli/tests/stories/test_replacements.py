@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
+from itertools import cycle, islice
 
 import pytest
 from noctaya_cli.views.explain import Explanation, draw_explanation
@@ -13,7 +14,7 @@ from noctaya_kit.simulation.processes import simulated
 
 from .computer import switched_on, wall
 from .edits import Entry
-from .programs import Build, Fault
+from .programs import POISON, Build, Fault
 from .stage import Answer, Stage
 
 STALL_TIMEOUT = 600
@@ -110,13 +111,25 @@ async def test_bad_requests_and_slow_answers_replace_no_engine() -> None:
         assert (await stage.answer("chat")).engine is engine
 
 
+@pytest.mark.parametrize("pattern", ["bbbbbbg", "bgg", "bg"])
 @simulated
-async def test_a_good_request_after_bad_ones_replaces_neither_of_two_engines() -> None:
+async def test_a_client_with_bad_and_good_requests_gets_neither_of_two_engines_replaced(pattern: str) -> None:
     async with served(small={"minReplicas": 2, "maxReplicas": 2}) as stage:
-        await stage.poison("small")
-        await stage.answer("small")
-        await asyncio.sleep(10)
+        for letter in islice(cycle(pattern), 18):
+            await stage.answer("small", prompt=POISON if letter == "b" else "Hi")
+            await asyncio.sleep(12)
         assert not stage.computer.replaced_engines()
+
+
+@simulated
+async def test_an_engine_that_answers_only_the_probe_is_replaced_if_another_answers_its_clients() -> None:
+    async with served(small={"minReplicas": 2, "maxReplicas": 2}) as stage:
+        failing = (await stage.answer("small")).engine
+        failing.fails_clients = True
+        for _ in range(20):
+            await asyncio.gather(stage.answer("small"), stage.answer("small"))
+            await asyncio.sleep(5)
+        assert stage.computer.replaced_engines() == [failing]
 
 
 @simulated

@@ -5,7 +5,8 @@ from noctaya_cli.local.service import LocalService
 from noctaya_kit.simulation.search import drawn_from
 
 from .__main__ import failure_of, shrink
-from .edits import MISTAKES, VALUES
+from .edits import MISTAKES, VALUES, Entry
+from .programs import Build
 from .story import Story, play, stories
 
 CHECK = ("check",)
@@ -42,3 +43,11 @@ def test_a_new_export_is_served(how: str) -> None:
 def test_a_waiting_request_gets_the_key_of_the_engine_that_answers() -> None:
     """The run gives a key to its own llama-server, and none to a command."""
     play({"chat": ROLLBACK}, [CHECK, ("edit", "chat", {"command": True, "args": "--tmep 0.5"}), CHECK])
+
+
+@pytest.mark.parametrize("entry", [{}, {"command": True}])
+@pytest.mark.parametrize("build", [pytest.param(Build.NEVER_ANSWERS, marks=pytest.mark.release), Build.ANSWERS_500])
+def test_a_program_that_only_passes_its_health_checks_turns_the_status_red(
+    build: Build, entry: Entry
+) -> None:
+    play({"chat": {"program": f"./{build}/llama-server", **entry}}, [CHECK, ("rest",)])

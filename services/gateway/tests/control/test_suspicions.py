@@ -45,11 +45,12 @@ def test_old_errors_are_not_listed_and_still_count():
 
 def test_only_a_replica_that_always_answers_the_same_client_is_a_comparison():
     streaks = Streaks[str]()
-    streaks.note_error("a", 500, 0, "team")
-    for client in ("stranger", "team"):
-        streaks.note_output("b", client)
-        assert not streaks.open["a"].answered_elsewhere, "the errors so far may be those of one bad request"
+    for _ in range(3):
         streaks.note_error("a", 500, 0, "team")
+    for clients in (["stranger"], ["team"], ["team"], ["team", "team"]):
+        for client in clients:
+            streaks.note_output("b", client)
+        assert not streaks.open["a"].answered_elsewhere, "the errors so far may be those of one bad request"
         streaks.note_error("a", 500, 0, "team")
     assert streaks.open["a"].answered_elsewhere
     streaks.note_error("b", 500, 0, "team")

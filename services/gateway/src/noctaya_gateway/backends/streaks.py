@@ -13,8 +13,7 @@ LONGEST_REST: Final = 10.0
 """The seconds after an error in which other replicas come first. They double with each trial that fails."""
 STALE_AFTER: Final = 300
 """Seconds. A success may never come to this gateway: the clients have left, or use another one."""
-_COMPARED_ERRORS: Final = AVOIDED_AFTER - 1
-"""The first error of a streak comes before any comparison."""
+_COMPARED_ERRORS: Final = 2
 _MOST_CLIENTS: Final = 64
 
 Replica = TypeVar("Replica")
@@ -35,7 +34,14 @@ class ErrorStreak:
     others: dict[Hashable, bool] = field(default_factory=dict)
     """For each other replica that these clients have reached since, whether it has always answered them."""
     compared: int = 0
-    """The errors since another replica began to answer them. Earlier ones may be from a bad request."""
+    """The errors that it has given in its turn, to requests that did not choose it."""
+    answers: int = 0
+    """How often other replicas have answered these clients since the last error."""
+
+    @property
+    def has_turn(self) -> bool:
+        """Whether it gets their next request. The gaps differ, since each second request may be bad."""
+        return self.count >= AVOIDED_AFTER and self.answers > min(self.compared, _COMPARED_ERRORS)
 
     @property
     def answered_elsewhere(self) -> bool:
@@ -63,9 +69,10 @@ class Streaks(Generic[Replica]):
         """Extend the streak of a replica."""
         streak = self.open.setdefault(replica, ErrorStreak(now, now))
         streak.last = now
-        streak.count += 1
-        if any(streak.others.values()):
+        if streak.has_turn:
             streak.compared += 1
+        streak.answers = 0
+        streak.count += 1
         streak.status = status
         streak.rest(now)
         if len(streak.clients) < _MOST_CLIENTS:
@@ -80,6 +87,7 @@ class Streaks(Generic[Replica]):
         for other in self.open.values():
             if client in other.clients:
                 other.others.setdefault(replica, True)
+                other.answers += 1
 
     def note_trial(self, replica: Replica, now: float) -> None:
         """Note a request for a replica. An avoided replica gets no further one until its result is known."""
@@ -110,13 +118,26 @@ class Streaks(Generic[Replica]):
             return replicas, ()
         first: list[Replica] = []
         second: list[Replica] = []
+        due: list[Replica] = []
         for replica in replicas:
             streak = self.open.get(replica)
-            if streak is None or now >= streak.rests_until:
+            if streak is None:
+                first.append(replica)
+            elif now >= streak.rests_until and self._is_compared(replica, client):
+                (due if streak.has_turn else second).append(replica)
+            elif now >= streak.rests_until:
                 first.append(replica)
             elif streak.count < AVOIDED_AFTER or not self._is_blamed(replica):
                 (second if client in streak.clients else first).append(replica)
-        return first, second
+        return (due, first + second) if due else (first, second)
+
+    def _is_compared(self, replica: Replica, client: Hashable) -> bool:
+        """Tell whether a client's requests go to this replica and to others in turn.
+
+        Otherwise its bad prompt would stay at the replica that has cached it, and its good ones at another.
+        """
+        streak = self.open[replica]
+        return streak.count >= AVOIDED_AFTER and client in streak.clients
 
     def _is_blamed(self, replica: Replica) -> bool:
         return replica not in self.excused or self.open[replica].answered_elsewhere
