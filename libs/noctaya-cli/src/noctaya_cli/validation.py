@@ -39,7 +39,7 @@ from noctaya_cli.manifests.rendering import (
 )
 from noctaya_cli.manifests.shared_gateway import gateway_of
 from noctaya_cli.manifests.standby import standby_errors
-from noctaya_cli.manifests.variants import variant_lines, variant_mistakes
+from noctaya_cli.manifests.variants import size_warnings, variant_lines, variant_mistakes
 from noctaya_cli.models.bases import names_gguf, not_a_model
 from noctaya_cli.models.file.key_file import keys_in, read_key_file
 from noctaya_cli.models.file.reading import (
@@ -137,7 +137,7 @@ def _validate_variants(file: ModelsFile, entry: Entry, source: str) -> Report:
     )
     return Report(
         problems=tuple(printable(f"{entry.place}: {entry.name}: {each}") for each in problems),
-        summary=tuple(f"  {each}" for each in lines),
+        summary=tuple(f"  {each}" for each in (*lines, *size_warnings(entry.name, settings.variants))),
     )
 
 
@@ -147,7 +147,8 @@ def _describe_variants(service: LLMService, manifests: Manifests) -> Iterator[st
         raise PlanError(subject_of(service), field, reason)
     engine = resolve_runtime(service, manifests.runtimes).spec.family if manifests.runtimes else ""
     parameters = {each.name: each.defaults | each.overrides for each in service.spec.variants}
-    return (f"{subject_of(service)}: {line}" for line in variant_lines(parameters, engine))
+    lines = (*variant_lines(parameters, engine), *size_warnings(service.name, service.spec.variants))
+    return (f"{subject_of(service)}: {line}" for line in lines)
 
 
 def _recovery_warnings(service: LLMService, manifests: Manifests) -> Iterator[str]:

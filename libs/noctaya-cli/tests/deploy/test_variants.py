@@ -220,3 +220,15 @@ def test_parameters_are_deployed_up_to_the_limit_of_nesting(api: Store, apply: D
     apply(file % deepest)
     assert specs(api)["qwen"]["variants"][0]["defaults"] == {"metadata": json.loads(deepest)}
     assert "nested deeper than 254 levels" in apply(file % f"{{a: {deepest}}}", code=1).output
+
+
+@pytest.mark.parametrize(("count", "warns"), [(64, False), (65, True)])
+def test_parameters_beyond_the_limit_get_a_warning(
+    apply: Deploy, tmp_path: Path, count: int, warns: bool
+) -> None:
+    kibibyte = {"defaults": {"stop": "x" * 1012}}
+    text = BASE + f"    variants: {json.dumps({f'v{number}': kibibyte for number in range(count)})}\n"
+    file = tmp_path / "many.yaml"
+    file.write_text(text)
+    for result in (CliRunner().invoke(app, ["validate", str(file)]), apply(text)):
+        assert ("variants beyond 65,536 fail" in result.output) is warns

@@ -1,6 +1,7 @@
 """Adapters on the command line: `add`, `run`, `remove`, and the searches for models."""
 
 import asyncio
+import json
 import os
 import shutil
 import subprocess
@@ -14,7 +15,7 @@ from noctaya_cli.control.file import adding_variant
 from noctaya_cli.local.adapters import agent
 from noctaya_cli.local.adapters.agent import bring_adapter
 from noctaya_cli.local.sentences import curl_line
-from noctaya_cli.models.bases import likely_bases
+from noctaya_cli.models.bases import base_doubt, likely_bases
 from noctaya_cli.models.file.reading import default_path, read_models_file
 from noctaya_cli.models.file.sources import resolve_source
 from noctaya_cli.models.on_disk.search import models_on_disk
@@ -100,6 +101,50 @@ def test_an_adapter_on_a_hub_names_its_base(host: Host, hub: Hub, base: Path) ->
     default_path().write_text("models: {chat: hf://org/Base}")
     noctaya("add hf://org/sql-lora")
     assert bases() == {"sql-lora": "chat"}
+
+
+def publish(hub: Hub, name: str, folder: Path) -> None:
+    hub.create(name, {file.name: file.read_bytes() for file in folder.iterdir()})
+
+
+def test_a_base_in_bitsandbytes_needs_the_plugin(host: Host, hub: Hub, base: Path) -> None:
+    write_peft_adapter(host.folder / "sql", base, base_model_name_or_path="org/Base-unsloth-bnb-4bit")
+    host.write("lib/python3/site-packages/vllm-0.35.0.dist-info/METADATA")
+    publish(hub, "org/Base-unsloth-bnb-4bit", base)
+    assert "give the unquantised model" in host.refusal("sql")
+    assert "add hf://org/Base`" in noctaya("add sql", code=1)
+
+    publish(hub, "org/Base", base)
+    (plan,) = host.plans("sql")
+    assert plan.name == "base"
+    assert "no plugin for bitsandbytes" in str(plan.notes)
+
+    host.write("lib/python3/site-packages/vllm_bnb_plugin-1.dist-info/METADATA")
+    assert served(host, "sql") == {"base-unsloth-bnb-4bit": ["sql"]}
+
+
+def test_a_sibling_of_the_base_gets_a_warning(host: Host, base: Path) -> None:
+    write_peft_adapter(host.folder / "sql", base, base_model_name_or_path="org/Tiny-Instruct")
+    noctaya("add tiny")
+    assert "warning: it is an adapter for org/Tiny-Instruct" in noctaya("add sql --base tiny")
+    assert "an adapter for org/Tiny-Instruct" in str(host.plans("tiny", "sql")[0].notes)
+
+
+@pytest.mark.parametrize(
+    "source",
+    ["hf://org/Llama-3.1-8B-AWQ", "/m/llama-3.1-8b.Q8_0.gguf", "/hub/models--org--Llama-3.1-8B/snapshots/a"],
+)
+def test_a_copy_of_the_base_gets_no_warning(source: str) -> None:
+    assert not base_doubt(Adapter(is_gguf=False, base="unsloth/Meta-Llama-3.1-8B-bnb-4bit"), source)
+
+
+@pytest.mark.parametrize("source", ["tiny", "hf://org/Merged"])
+def test_a_merged_fine_tune_is_sized_by_its_tensors(host: Host, hub: Hub, base: Path, source: str) -> None:
+    config = json.loads((base / "config.json").read_text())
+    (base / "config.json").write_text(json.dumps(config | {"dtype": "bfloat16"}))
+    publish(hub, "org/Merged", base)
+    (planned,) = host.options(source).models
+    assert planned.placement.model.dtype == "float32"
 
 
 def test_run_puts_adapters_on_one_base(host: Host, base: Path, gguf_adapter: Path) -> None:

@@ -289,3 +289,21 @@ def test_an_update_follows_the_new_index(machine: Machine) -> None:
     machine.hub.repositories["org/m"].commit(MODEL | STALE | index)
     machine.fetch(update=True)
     assert machine.files.items() >= (STALE | index).items()
+
+
+def test_the_small_modules_of_an_embedder_are_copies_that_follow_their_originals(machine: Machine) -> None:
+    pooling = "1_Pooling/config.json"
+    modules = {pooling: "mean", "2_Dense/config.json": "{}", "2_Dense/model.safetensors": "head"}
+    machine.hub.repositories["org/m"].commit(MODEL | modules)
+    snapshot = machine.fill()
+    machine.fetch(offline=True)
+    assert machine.downloaded == modules.keys()
+
+    (machine.target / pooling).unlink()
+    (machine.target / pooling).symlink_to(snapshot / pooling)  # as earlier releases left it
+    machine.fetch(offline=True)
+    assert machine.downloaded == modules.keys()
+
+    (snapshot / pooling).write_text("last token")
+    machine.fetch(offline=True)
+    assert machine.files[pooling] == "last token"

@@ -60,7 +60,8 @@ def test_every_source_gives_its_files_and_configuration(hub: Hub, served: Served
         {"hidden_size": 64, "time_step_limit": [0, None]},
         {"dim": 64},
     )
-    assert not [each for each in hub.requests if each.method == "GET" and each.path.endswith("safetensors")]
+    reads = [each for each in hub.requests if each.method == "GET" and each.path.endswith("safetensors")]
+    assert {each.range for each in reads} == {"bytes=0-262143"}
 
 
 def test_only_the_start_of_a_gguf_file_is_read(hub: Hub, served: Served, header: bytes) -> None:

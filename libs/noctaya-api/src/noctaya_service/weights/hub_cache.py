@@ -1,8 +1,12 @@
 """What the command and the prewarm agent both know about the cache of Hugging Face's own tools."""
 
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
+
+_MODULE_FOLDER: Final = re.compile(r"\d+_\w*(Pooling|Dense)/")
 
 
 def repository_folder(cache: Path, repository: str) -> Path:
@@ -27,3 +31,17 @@ def modified(path: str) -> int:
 def are_unchanged(stamps: Mapping[str, int]) -> bool:
     """Whether each path still has the time that `modified` gave for it."""
     return all(modified(path) == time for path, time in stamps.items())
+
+
+def must_be_copied(path: str) -> bool:
+    """Whether a model's file is of a small module of sentence-transformers, where vLLM refuses a link."""
+    return _MODULE_FOLDER.match(path) is not None
+
+
+def are_copies_current(directory: Path, originals: Mapping[str, str]) -> bool:
+    """Whether each file that must be a copy is one, and up to date. `originals` are by the model's paths."""
+    for path in filter(must_be_copied, originals):
+        copy = directory / path
+        if copy.is_symlink() or modified(str(copy)) != modified(originals[path]):
+            return False
+    return True

@@ -36,6 +36,8 @@ class ModelListing(_Document):
     """Sentences for the user: what was left out unasked, and patterns that match nothing."""
     config: dict[str, Any] | None = None
     """The source's `config.json`."""
+    stored_type: str = ""
+    """The number format of its safetensors, such as float32; empty if that is unknown."""
     params: dict[str, Any] | None = None
     """The source's `params.json`, the configuration of Mistral's own format."""
     adapter_config: dict[str, Any] | None = None

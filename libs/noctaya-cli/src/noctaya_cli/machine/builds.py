@@ -14,6 +14,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.description import Build, Device
 from noctaya_core.engine.families import FAMILIES, EngineTraits
+from noctaya_core.engine.families.vllm import BITSANDBYTES_PLUGIN_SINCE
 from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.devices.amd import is_integrated_by_kernel
@@ -129,6 +130,18 @@ def installed_build(family: Family, environment: Mapping[str, str], cards: Seque
     if not (command := find_command(family, environment.get("PATH", ""))):
         return Build()
     return ask_build(family, command, environment, cards)
+
+
+def lacks_bitsandbytes(environment: Mapping[str, str]) -> bool:
+    """Tell whether the installed vLLM needs a plugin for weights in bitsandbytes, and has none."""
+    build = installed_build(Family.VLLM, environment)
+    if build.version < BITSANDBYTES_PLUGIN_SINCE:
+        return False
+    for prefix in _prefixes(Path(build.command[0]).resolve()):
+        for package in prefix.glob("lib*/python*/*-packages/*vllm*.dist-info"):
+            if re.search("bnb|bitsandbytes", package.name):
+                return False
+    return True
 
 
 def ask_build(

@@ -5,7 +5,10 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from noctaya_api.messages.variant_parameters import parameter_problems, unmapped
 from noctaya_api.v1alpha1 import LLMService
+from noctaya_api.v1alpha1.llmservice_variants import Variant
+from noctaya_core.parameter_limit import MAX_PARAMETER_BYTES, parameter_bytes
 
+from noctaya_cli.models.settings.variant import VariantSetting
 from noctaya_cli.text.words import listed
 
 
@@ -19,6 +22,16 @@ def variant_lines(parameters: Mapping[str, Iterable[str]], engine: str) -> Itera
             affected[gap].append(name)
     for (path, lacking), names in affected.items():
         yield f"note: {listed(names)}: requests to {path} don't get {', '.join(lacking)}"
+
+
+def size_warnings(model: str, variants: Iterable[Variant | VariantSetting]) -> Iterator[str]:
+    """Warn if a cluster has no room for the parameters of all of a model's variants."""
+    size = sum(parameter_bytes(each.defaults, each.overrides) for each in variants)
+    if size > MAX_PARAMETER_BYTES:
+        yield (
+            f"warning: the parameters of the variants of {model} take {size:,} bytes; on a cluster, the "
+            f"variants beyond {MAX_PARAMETER_BYTES:,} fail, so remove variants or parameters"
+        )
 
 
 def variant_mistakes(service: LLMService) -> Iterator[tuple[str, str]]:

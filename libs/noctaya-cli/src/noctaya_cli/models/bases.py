@@ -13,6 +13,7 @@ _SNAPSHOT: Final = re.compile(r"/models--([^/]+?)--([^/]+)/snapshots/")
 _REPOSITORY: Final = re.compile(r"\w[\w.-]*/\w[\w.-]*")
 _PACKAGING: Final = re.compile(r"([-.](gguf|unsloth|bnb|[48]bit|awq|gptq|int[48]|fp8|b?f16|f32|i?q\d\w*))+$")
 """The ends of names by which copies of one model differ."""
+_BITSANDBYTES: Final = re.compile(r"(-unsloth)?-bnb-[48]bit$", re.IGNORECASE)
 
 
 def base_repository(adapter: Adapter) -> str:
@@ -50,6 +51,24 @@ def likely_bases(adapter: Adapter, sources: Mapping[str, str]) -> list[str]:
     return [name for name in same if name in fitting] or fitting or same
 
 
+def base_doubt(adapter: Adapter, source: str) -> str:
+    """Say that a model may not be an adapter's base; empty if their names agree, or the adapter has none."""
+    named = _model_name((base_repository(adapter) or adapter.base).lower())
+    cached = _SNAPSHOT.search(source)
+    given = _model_name(cached[2].lower() if cached else _place(source))
+    if not named or _spelling(named) == _spelling(given):
+        return ""
+    return (
+        f"it is an adapter for {base_text(adapter)}; if {source} is another model of the same shape, such as "
+        "its base or instruct version, the answers will be poor"
+    )
+
+
+def without_bitsandbytes(source: str) -> str:
+    """Name the original of a copy in bitsandbytes, by Unsloth's convention. Any other source stays."""
+    return _BITSANDBYTES.sub("", source)
+
+
 def names_gguf(source: str) -> bool:
     """Tell by its spelling whether a source has a GGUF file."""
     with suppress(ModelSourceError):
@@ -67,3 +86,8 @@ def _place(source: str) -> str:
 
 def _model_name(place: str) -> str:
     return _PACKAGING.sub("", PurePath(place).name[:200])
+
+
+def _spelling(name: str) -> str:
+    """Drop what differs between uploads: punctuation, and the maker's name before Llama."""
+    return re.sub(r"^meta|[\W_]", "", name)

@@ -333,7 +333,7 @@ def _write(
         raise OptionError(f"its settings can't be used: {error.errors()[0]['msg']}") from None
     if target.is_machine:
         _check_for_machine(service, runtime)
-        notes = list(machine_notes(placement, launch, target))
+        notes = [*machine_notes(placement, launch, target), *spec.notes]
     else:
         checked = list(_check_for_cluster(service, runtime, placement))
         # Only the finished service shows which copies of the weights its engine needs.

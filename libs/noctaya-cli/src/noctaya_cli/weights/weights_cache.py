@@ -25,7 +25,7 @@ from typing import Final
 
 from noctaya_api.model_source import ALL_FILES, FileFilter, ModelSource, cache_dir
 from noctaya_api.names import READY_MARKER
-from noctaya_service.weights.hub_cache import are_unchanged
+from noctaya_service.weights.hub_cache import are_copies_current, are_unchanged
 
 from noctaya_cli.state import home_directory
 
@@ -122,11 +122,12 @@ def read_links(directory: Path) -> Links | None:
     try:
         marker = json.loads((directory / READY_MARKER).read_bytes())
         size = sum(file["size"] for file in marker["files"] if "link" in file)
+        originals = {file["path"]: file["link"] for file in marker["files"] if "link" in file}
         return Links(
             cache=marker["hubCache"],
             size=size,
             downloaded=marker["bytes"] - size,
-            current=are_unchanged(marker["stamps"]),
+            current=are_unchanged(marker["stamps"]) and are_copies_current(directory, originals),
             provisional=marker.get("provisional", False),
         )
     except (OSError, ValueError, KeyError, TypeError, AttributeError):

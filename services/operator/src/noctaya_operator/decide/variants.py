@@ -5,7 +5,6 @@ It needs only the stored record and the replicas, so a refused service's table f
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Sequence
 from contextlib import suppress
@@ -20,6 +19,7 @@ from noctaya_api.messages.variants import AdapterEntry, VariantEntry, VariantTab
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import Variant, VariantState, VariantStatus
 from noctaya_core.engine.adapters import AdapterSupport
+from noctaya_core.parameter_limit import MAX_PARAMETER_BYTES, parameter_bytes
 from noctaya_core.pod_template.merge import container_of
 from noctaya_core.update.states import FAILED
 from noctaya_core.variants import Engines, VariantsReport, report_variants
@@ -32,7 +32,6 @@ from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Launch, la
 from noctaya_operator.plan.adapters import requests_of, results_of
 from noctaya_operator.plan.frontend import WITHOUT_VARIANTS, EngineInterface
 
-MAX_PARAMETER_BYTES: Final = 64 * 1024
 _MAX_BYTES_WITH_CAUSES: Final = 96 * 1024
 """All annotations of a gateway's Pod have 256 KiB, and a ConfigMap of an LLMGateway has 1 MiB."""
 _WITHOUT_END_TOKENS: Final = re.compile(r":v?0\.11\.[0-9]")
@@ -87,7 +86,7 @@ def _problems(variants: Sequence[Variant], own_names: set[str]) -> dict[str, str
     left = MAX_PARAMETER_BYTES
     for variant in variants:
         given = list(filter(None, (variant.defaults, variant.overrides)))
-        size = sum(len(json.dumps(parameters)) for parameters in given)
+        size = parameter_bytes(variant.defaults, variant.overrides)
         if variant.name in own_names:
             problems[variant.name] = "the model itself has this name; rename the variant"
         elif size > left:

@@ -34,7 +34,7 @@ class MarkedFile(_Wire):
 
     `mtime_ns` is that of the file when the marker was written; a cheap check compares it, where it is known.
     `pin` is the source's own mark of the version, only where the source told no digest.
-    `link` is the file in Hugging Face's cache that `path` links to; such a file has no digest.
+    `link` is the file in Hugging Face's cache that `path` links to or copies; such a file has no digest.
     """
 
     path: str

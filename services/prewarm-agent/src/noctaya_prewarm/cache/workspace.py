@@ -22,6 +22,8 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
+from noctaya_service.weights.hub_cache import must_be_copied
+
 from noctaya_prewarm.cache.digest import Digest, Kind, new_hasher
 from noctaya_prewarm.cache.disk import sync_directory
 from noctaya_prewarm.cache.hub_cache import CachedFile
@@ -117,8 +119,11 @@ class Workspace:
         return self._vouch(file, digest, mtime_ns)
 
     def link(self, file: RemoteFile, cached: CachedFile) -> MarkedFile:
-        """Put a symbolic link in a file's place; a hard link would change the original's inode."""
-        self.partial.link(file.path, to=PurePosixPath(cached.location))
+        """Put a symbolic link or a copy in a file's place; a hard link would change the original's inode."""
+        if must_be_copied(str(file.path)):
+            self._copy(file.path, cached)
+        else:
+            self.partial.link(file.path, to=PurePosixPath(cached.location))
         return MarkedFile(
             path=str(file.path), size=cached.size, mtime_ns=cached.mtime_ns, link=str(cached.location)
         )
@@ -171,6 +176,16 @@ class Workspace:
                 with os.fdopen(tree.open_file(_FORMER, os.O_RDONLY), "rb") as file:
                     return frozenset(line.decode(errors="replace").removesuffix("\n") for line in file)
         return frozenset()
+
+    def _copy(self, path: PurePosixPath, cached: CachedFile) -> None:
+        """Keep the original's time, by which a later change of either is noticed."""
+        self.partial.remove(path)
+        handle = self.partial.open_file(path, os.O_WRONLY | os.O_CREAT, create_parents=True)
+        with os.fdopen(handle, "wb") as copy, cached.location.open("rb") as original:
+            shutil.copyfileobj(original, copy)
+            copy.flush()
+            os.utime(handle, ns=(cached.mtime_ns, cached.mtime_ns))
+            os.fsync(handle)
 
     def _take_back(self) -> None:
         ours = (self.target / STATE).is_dir() or is_model_name(self.target.name)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
 from noctaya_api.model_source import ModelSource, Scheme
-from noctaya_service.weights.hub_cache import are_unchanged
+from noctaya_service.weights.hub_cache import are_copies_current, are_unchanged
 
 from noctaya_prewarm.cache.disk import check_room, explained
 from noctaya_prewarm.cache.gguf_links import has_links, write_links
@@ -314,7 +314,9 @@ class _Job:
     def _is_outdated(self, found: Marker) -> bool:
         """Whether Hugging Face's cache has changed since the links were made, or the hub may add files."""
         may_ask = not (self._reuse.offline or self._reuse.prefer_offline)
-        return not are_unchanged(found.stamps) or (found.provisional and may_ask)
+        originals = {file.path: file.link for file in found.files if file.link}
+        is_current = are_unchanged(found.stamps) and are_copies_current(self._target, originals)
+        return not is_current or (found.provisional and may_ask)
 
     def _unmark(self) -> None:
         """From here on nobody may take the target for a model."""

@@ -53,6 +53,7 @@ _CACHE: Final = Option(*abbreviations("--kv-cache-memory-bytes", "--kv-cache-mem
 _CPU_CACHE: Final = Option(variable="VLLM_CPU_KVCACHE_SPACE")
 _RUNNER: Final = Option("--runner")
 _POOLING_TASKS: Final = frozenset({"embed", "embedding", "classify", "score", "reward"})
+BITSANDBYTES_PLUGIN_SINCE: Final = (0, 28)
 _MOVES_WEIGHTS: Final = Option("--offload-group-size", "--language-model-only")
 _OVERRIDES: Final = Option("--hf-overrides")
 _IMPLEMENTATION: Final = Option("--model-impl")
@@ -160,7 +161,7 @@ def _doubts(model: Model, device: Device | None, build: Build, line: CommandLine
             f"{_pytorch.capability_text(device)} and so no bfloat16, and vLLM loads this model in float32, "
             f"at twice the size; {_pytorch.GGUF_INSTEAD}"
         )
-    if model.quantization == "bitsandbytes" and version >= (0, 28):
+    if model.quantization == "bitsandbytes" and version >= BITSANDBYTES_PLUGIN_SINCE:
         doubts.append("vLLM needs a plugin for bitsandbytes weights; a copy in AWQ, GPTQ or FP8 needs none")
     uses_transformers = line.value(_IMPLEMENTATION) == "transformers"
     overrides_architecture = "architectures" in line.value(_OVERRIDES)

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+from typing import Final
 
 from noctaya_api.messages.adapters import AdapterResult
 from noctaya_service.weights.adapter_files import Adapter, recognise
@@ -29,7 +30,14 @@ from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.local.runs import Run
 from noctaya_cli.local.weights import is_complete
-from noctaya_cli.models.bases import base_repository, base_text, likely_bases
+from noctaya_cli.machine.builds import lacks_bitsandbytes
+from noctaya_cli.models.bases import (
+    base_doubt,
+    base_repository,
+    base_text,
+    likely_bases,
+    without_bitsandbytes,
+)
 from noctaya_cli.models.file.editing import Editor, with_variant
 from noctaya_cli.models.file.reading import Entry, ModelsFile, path_in, settings_here
 from noctaya_cli.models.file.sources import Located, canonical_uri, resolve_source
@@ -39,6 +47,8 @@ from noctaya_cli.models.settings.kinds import suggestion
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.variants import READY, VariantView
 from noctaya_cli.weights.contents import read_contents
+
+_UNTRIED: Final = "a request shows whether the engine takes it"
 
 
 def add_source(addition: Addition, base: str | None = None, *, say: Callable[[str], None]) -> None:
@@ -117,6 +127,8 @@ def _add_variant(
         say(f"  an adapter for {base.name}, of rank {result.rank}, {decimal(result.size)}")
         if result.message:
             say(f"  note: {result.message}")
+        if doubt := base_doubt(adapter, base.source):
+            say(f"  warning: {doubt}")
         editor.save(change)
         outcome = "is up to date in" if name in before.bases else "was added to"
         say(f"{name} {outcome} {path}")
@@ -165,6 +177,8 @@ def _likely_base(file: ModelsFile, adapter: Adapter) -> Entry:
     if sources and not adapter.base:
         raise OptionError(f"{subject}; name it with --base. The file has {listed(list(sources))}.")
     repository = "" if adapter.is_gguf else base_repository(adapter)
+    if lacks_bitsandbytes(os.environ):
+        repository = without_bitsandbytes(repository)
     first = command_for(file.path, f"add hf://{repository}" if repository else "add MODEL")
     raise OptionError(
         f"{subject}\nAdd that model first with {first}. If the file has it, name it with --base."
@@ -190,7 +204,7 @@ def _plan_base(file: ModelsFile, name: str) -> ServicePlan:
 
 
 def _report_runs(path: Path, service: str, result: AdapterResult, *, say: Callable[[str], None]) -> None:
-    """Wait until the file's runs answer with this version. Raises OptionError if one refuses the file."""
+    """Wait until the file's runs offer this version. Raises OptionError if one refuses the file."""
 
     def seen(run: Run) -> VariantView | None:
         running = run.service(service)
@@ -202,11 +216,11 @@ def _report_runs(path: Path, service: str, result: AdapterResult, *, say: Callab
 
     runs = wait_for_runs(path, serves)
     if not runs:
-        say(f"{command_for(path, 'run', option='')} serves it")
+        say(f"{command_for(path, 'run', option='')} offers it; {_UNTRIED}")
     for run in runs:
         if serves(run):
-            say(f"it is served at {run.state.url}")
+            say(f"it is offered at {run.state.url}; {_UNTRIED}")
         elif refusal := run.state.edit_refusal or run.state.left_out.get(service):
             raise OptionError(f"the run doesn't serve it: {refusal}")
         else:
-            say(f"the run doesn't serve this version yet; {command_for(path, 'list')} shows when it does")
+            say(f"the run doesn't serve this version yet; {command_for(path, 'list')} shows its state")

@@ -22,6 +22,7 @@ from noctaya_cli.deploy.updates import served_source, serves_former
 from noctaya_cli.deploy.variants import TOO_OLD
 from noctaya_cli.errors import OptionError
 from noctaya_cli.manifests.templates import literal
+from noctaya_cli.manifests.variants import size_warnings
 from noctaya_cli.models.file.key_file import read_key_file
 from noctaya_cli.models.file.reading import Entry, ModelsFile
 from noctaya_cli.models.file.remote import RemoteEntry, read_remote_key
@@ -216,6 +217,7 @@ def _check_release(asked: FileRequest, target: Target) -> None:
 def _variant_notes(model: Wanted, services: Mapping[str, Object], gateway: str) -> Iterator[str]:
     spec = model.spec
     yield from adapter_notes(spec, model.live)
+    yield from size_warnings(spec.name, spec.variants)
     for name in (each.name for each in spec.variants if each.name in services):
         if value_at(services[name], "status.gateway", "") == gateway:
             yield f"warning: the LLMService {name} has the name of a variant of {spec.name}; remove one"

@@ -93,7 +93,7 @@ def describe_checkpoint(listing: ModelListing, stored: Format, *, name: str) -> 
         sees_images=any(whole.get(key) for key in _VISION_KEYS),
         weights=weights,
         expert_weights=estimated_experts(weights, config.count(*_EXPERT_KEYS)),
-        dtype=config.text("dtype", "torch_dtype"),
+        dtype=listing.stored_type or config.text("dtype", "torch_dtype"),
         quantization=quantization.text("quant_method", "quant_algo") or ("unknown" if quantization else ""),
         max_context=context,
         layer_count=count,

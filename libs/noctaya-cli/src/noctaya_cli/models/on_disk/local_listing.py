@@ -4,12 +4,13 @@ import json
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
 from noctaya_api.gguf_names import first_shard, is_model, is_projector, shards
 from noctaya_service.weights.adapter_files import CONFIG
 from noctaya_service.weights.listing import ListedFile, ModelListing
 from noctaya_service.weights.listing_reader import read_details
+from noctaya_service.weights.stored_type import with_stored_type
 
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.models.on_disk.projector import has_foreign_projector
@@ -62,7 +63,14 @@ def list_files(
         projector_file=projector
         or min((path for path in files if is_projector(path) and path != model_file), default=""),
     )
-    return read_details(listing, files, lambda path: (directory / path).open("rb"))
+
+    def open_file(path: str) -> BinaryIO:
+        return (directory / path).open("rb")
+
+    listing = read_details(listing, files, open_file)
+    with suppress(OSError):
+        listing = with_stored_type(listing, files, open_file)
+    return listing
 
 
 def incomplete_weights(folder: Path, sizes: Mapping[str, int]) -> dict[str, str]:
