@@ -1,8 +1,10 @@
 """Two adapters and their base on one real llama-server, through `noctaya run`."""
 
+import struct
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from itertools import combinations
+from pathlib import Path
 
 import anthropic
 import ollama
@@ -76,3 +78,27 @@ def test_the_client_of_anthropic_gets_parameters_and_never_the_base_for_an_adapt
         assert (answer.model, answer.usage.output_tokens) == ("terse", 2)
         with pytest.raises(anthropic.BadRequestError, match="adapter"):  # llama.cpp ignores it on this route
             client.messages.create(model="sql", messages=prompt, max_tokens=8)
+
+
+def add_keys(file: Path, keys: list[bytes]) -> None:
+    """Add metadata to a GGUF file. Each entry takes 32 bytes, so the tensors stay aligned."""
+    content = file.read_bytes()
+    (count,) = struct.unpack("<Q", content[16:24])
+    entries = b""
+    for key in keys:
+        value = b"x" * (12 - len(key))
+        entries += struct.pack("<Q", len(key)) + key + struct.pack("<IQ", 8, len(value)) + value
+    file.write_bytes(content[:16] + struct.pack("<Q", count + len(keys)) + entries + content[24:])
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("keys", [[b"twice", b"twice"], [b""]], ids=["an error names it", "an abort"])
+def test_an_adapter_that_ends_the_engine_fails_alone(tmp_path: Path, keys: list[bytes]) -> None:
+    weights = write_model(tmp_path / "base.gguf")
+    variants = {name: write_gguf_adapter(tmp_path / f"{name}.gguf", weights) for name in ("bad", "good")}
+    add_keys(variants["bad"], keys)
+    with running(tmp_path, {"base": {"source": weights, "variants": variants}}) as desk:
+        prompt = begin("alone", 20)
+        assert desk.ask("base", prompt).distance(desk.ask("good", prompt)) > ROUNDING
+        refusal = desk.client.post("/chat/completions", json={"model": "bad", "messages": prompt})
+        assert "can't start with this adapter" in refusal.text

@@ -2414,6 +2414,9 @@ spec:
                     digest:
                       description: The version of the adapter that answers, if any.
                       type: string
+                    engineError:
+                      description: The error in the engine's log, if it can't start with this adapter.
+                      type: string
                     message:
                       description: Why the variant is Pending or Failed, or what the engine ignores of
                         a Ready one.

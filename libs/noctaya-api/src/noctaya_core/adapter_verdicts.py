@@ -20,6 +20,8 @@ class Verdict:
     has_answered: bool = False
     refusal: str = ""
     """Why its variant has failed, as the status says it."""
+    engine_error: str = ""
+    """From the log of a failed start, which clients must not see."""
     attempt: str = ""
     """Identifies what was refused besides the files, such as the engine's settings."""
 

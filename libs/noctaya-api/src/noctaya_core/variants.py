@@ -141,7 +141,13 @@ def _report_adapter(name: str, result: AdapterResult, engines: Engines) -> tuple
         digest=serving.digest if serving else None,
         rank=serving.rank if serving else None,
         message=message or caveat or None,
+        engine_error=_engine_error(result, state) or None,
     )
+
+
+def _engine_error(result: AdapterResult, state: VariantState) -> str:
+    has_failed_after_check = state is VariantState.FAILED and result.versions and not result.failure
+    return result.verdict(result.versions[0]).engine_error if has_failed_after_check else ""
 
 
 def _newest_in(engine: EngineAdapters | None, result: AdapterResult) -> AdapterVersion | None:

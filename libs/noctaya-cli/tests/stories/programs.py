@@ -77,7 +77,7 @@ def gguf_header(label: str, size: int) -> bytes:
 
 
 def adapter_bytes(label: str, *, width: int = WIDTH) -> bytes:
-    """An engine adds the label to its answer. With the word `fatal` in it, the engine fails to load it."""
+    """An engine adds the label to its answer. With `fatal` or `crashing` in it, it fails to start."""
     metadata = {
         "general.architecture": "llama",
         "general.type": "adapter",
@@ -153,11 +153,17 @@ class LlamaServer(Engine):
                 self._fail(f"gguf_init_from_file: failed to open GGUF file '{path}'")
 
     def _load_adapters(self) -> None:
-        for path in filter(Path.exists, self.adapters):
+        for path in self.adapters:
+            if not path.exists():
+                self._fail(f"gguf_init_from_file: failed to open GGUF file '{path}'")
+                return
             with path.open("rb") as file:
                 self._adapter_labels.append(label_of(file))
-        if len(self._adapter_labels) < len(self.adapters) or "fatal" in str(self._adapter_labels):
-            self._fail("failed to apply lora adapter")
+            if "fatal" in self._adapter_labels[-1]:
+                self._fail(f"failed to load lora adapter '{path}'")
+                return
+        if "crashing" in str(self._adapter_labels):
+            self._fail("ggml.c:1: GGML_ASSERT(ggml_can_mul_mat(a, b)) failed")
 
     def _map_weights(self) -> Size:
         model = Path(self.flags["--model"])

@@ -151,7 +151,7 @@ class Stage:
         await self.edit(name, {"variants": others or None})
 
     async def train(self, variant: str, how: str) -> None:
-        """Write an adapter in place: `well`, `halfway`, `for another base`, or with a `fatal` flaw."""
+        """Write an adapter in place: `well`, `halfway`, `for another base`, `fatal` or `crashing`."""
         label = f"{variant} {next(self._exports)} {how}"
         content = adapter_bytes(label, width=2 * WIDTH if how == "for another base" else WIDTH)
         path = self.computer.home / f"{variant}.lora.gguf"

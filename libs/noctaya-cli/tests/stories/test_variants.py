@@ -116,15 +116,39 @@ async def test_the_previous_version_of_a_broken_adapter_answers_also_in_the_next
         assert await applied(stage, SQL) == stage.trained[SQL]
 
 
+@pytest.mark.parametrize(("how", "error"), [("fatal", "failed to load"), ("crashing", "GGML_ASSERT")])
+@pytest.mark.parametrize(
+    "entry",
+    [
+        {},
+        pytest.param({"updatePolicy": "Replace"}, marks=pytest.mark.release),
+        pytest.param({"minReplicas": 2, "maxReplicas": 2}, marks=pytest.mark.release),
+    ],
+)
 @simulated
-async def test_an_adapter_that_ends_the_engine_is_rolled_back() -> None:
-    async with tuned() as stage:
+async def test_an_adapter_that_ends_the_engine_fails_alone(entry: Entry, how: str, error: str) -> None:
+    async with tuned(**entry) as stage:
         previous = stage.trained[SQL]
-        await stage.train(SQL, "fatal")
+        await stage.train(SQL, how)
+        await stage.train(LEGAL, "well")
+        for _ in range(7):
+            assert await applied(stage, "small") == ""
+        before = starts(stage)
         assert await applied(stage, SQL) == previous
-        assert "previous settings" in (await variant_statuses(stage))[SQL]["message"]
+        assert await applied(stage, LEGAL) == stage.trained[LEGAL]
+        assert starts(stage) == before
+        assert error in (await variant_statuses(stage))[SQL]["engineError"]
         await stage.train(SQL, "well")
         assert await applied(stage, SQL) == stage.trained[SQL]
+
+
+@simulated
+async def test_the_first_request_of_a_run_is_answered_beside_a_fatal_adapter() -> None:
+    async with tuned() as stage:
+        await stage.train(SQL, "fatal")
+        await stage.restart("SIGTERM")
+        assert await applied(stage, LEGAL) == stage.trained[LEGAL]
+        assert (await variant_statuses(stage))[SQL]["state"] == "Failed"
 
 
 @simulated

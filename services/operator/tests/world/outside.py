@@ -27,6 +27,7 @@ class Defect(Enum):
     IGNORES_THE_PROBE = auto()
     NEVER_ANSWERS = auto()
     FILLS_THE_DISK = auto()
+    TAKES_NO_ADAPTERS = auto()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -67,6 +68,8 @@ class Adapter:
     rank: int = 8
     width: int = Weights.width
     """Of the bases that it fits."""
+    start_error: str = ""
+    """The last words of an engine that loads it at the start, with `{}` for its path."""
     is_broken: bool = False
     """Whether its tensors have wrong names, so that vLLM ignores them."""
     is_refused: bool = False
@@ -112,6 +115,7 @@ def _sources() -> dict[str, Weights]:
         "hf://org/gated": Weights(token="hub-token"),
         "hf://org/corrupt": Weights(defect=Defect.CRASHES_AT_START),
         "hf://org/deadly": Weights(defect=Defect.DIES_AT_A_REQUEST),
+        "hf://org/no-lora": Weights(defect=Defect.TAKES_NO_ADAPTERS),
         "hf://org/gguf": Weights(files=("model-Q4_K_M.gguf", "model-Q8_0.gguf")),
         "s3://bucket/model": Weights(token="s3-token"),
         OCI: Weights(),

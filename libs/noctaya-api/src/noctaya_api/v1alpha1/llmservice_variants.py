@@ -89,3 +89,6 @@ class VariantStatus(KubeModel):
         default=None,
         description="Why the variant is Pending or Failed, or what the engine ignores of a Ready one.",
     )
+    engine_error: str | None = Field(
+        default=None, description="The error in the engine's log, if it can't start with this adapter."
+    )

@@ -92,6 +92,10 @@ class AdapterSupport:
             return f"its rank is {version.rank}, but the engine takes at most {RANKS[-1]}"
         return next((self.lacks[need] for need in version.traits.needs if need in self.lacks), "")
 
+    def slot_rank(self, rank: int) -> int:
+        """Choose the size of the slots for adapters of up to this rank."""
+        return self.stated_rank or next((each for each in RANKS if each >= rank), RANKS[-1])
+
     def for_engine(
         self, versions: Iterable[AdapterVersion], directory: str, *, rank: int = 0, is_shared: bool = True
     ) -> EngineAdapters | None:
@@ -112,7 +116,7 @@ class AdapterSupport:
         needed = max([rank, *(version.rank for version in usable)])
         if not needed:
             return None
-        size = self.stated_rank or next((each for each in RANKS if each >= needed), RANKS[-1])
+        size = self.slot_rank(needed)
         return EngineAdapters(
             directory=directory, rank=size, versions=None if is_shared else usable, lacks=tuple(self.lacks)
         )

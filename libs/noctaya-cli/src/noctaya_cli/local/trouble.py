@@ -13,7 +13,7 @@ from typing import Final
 
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.gateway_services import SILENT_AFTER, UNRESPONSIVE_AFTER, ListedService
-from noctaya_core.engine.errors import Cause, error_line, known_cause
+from noctaya_core.engine.errors import Cause, error_line, known_cause, log_excerpt
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.examination import Standing
 from noctaya_core.replacement import UNANSWERED_AFTER, describe_case, reason_of
@@ -40,6 +40,8 @@ class Failure:
     """How it ended, such as `exit code 1`."""
     said: str = ""
     """Its own error line; empty if it printed nothing."""
+    log: str = ""
+    """An excerpt of its output."""
     cause: Cause | None = None
     at: float = 0.0
     """Unix time."""
@@ -66,11 +68,13 @@ def keep_output(replica: Replica, file: Path) -> str:
 
 def record_failure(replica: Replica, reason: str, *, keep_in: Path) -> Failure:
     """The failure of a replica's last process, whose output replaces the file `keep_in`."""
-    said = error_line(keep_output(replica, keep_in))
+    output = keep_output(replica, keep_in)
+    said = error_line(output)
     return Failure(
         replica=replica.name,
         reason=reason,
         said=said,
+        log=log_excerpt(output),
         cause=known_cause(said),
         at=time.time(),
         of_start=not replica.was_ready or replica.crash_looping,

@@ -70,7 +70,7 @@ def _view(name: str, declared: Object, status: Object) -> VariantView:
         overrides=field(declared, "overrides"),
         digest=str(status.get("digest") or ""),
         rank=integer_of(status.get("rank")),
-        message=str(status.get("message") or ""),
+        message=": ".join(str(status[key]) for key in ("message", "engineError") if status.get(key)),
     )
 
 

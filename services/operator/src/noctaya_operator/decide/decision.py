@@ -121,7 +121,7 @@ def decide(facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False) -
         check = check_source(facts, plan)
         writes += [*remember_replaced(facts), *remember_left_out(facts), *check.writes]
         weights = awaiting_check(facts, plan) if check.pending else decide_weights(facts, plan, repair)
-        adapters = decide_adapters(facts, plan, weights, repair)
+        adapters = decide_adapters(facts, judgment, plan, weights, repair)
         held = adapters.backend.held
 
         # These choices become objects. `precedence.py` lists why the ScaledObject starts or stops an engine.
@@ -157,6 +157,8 @@ def decide(facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False) -
     update = UpdateStep()
     if facts.update is not None:
         seen = staging.seen or seen_in_pass(facts, facts.update, outcome, plan)
+        if adapters.starts_anew:
+            seen = replace(seen, failure=None)
         update = next_update(facts.update, seen, facts.now)
     return Decision(
         dry_runs=() if update.rolls_back else dry_runs,

@@ -151,7 +151,7 @@ def _of_base(
         wanted=wanted.adapters if wanted else None,
         failure=failure,
     )
-    return report_variants(variants, results, known)
+    return report_variants(variants, base.search.for_status(results), known)
 
 
 def _family(facts: FrontendFacts) -> Family:

@@ -17,6 +17,7 @@ from noctaya_api import names
 from noctaya_api.messages.adapters import GGUF_FILE, NO_TRAITS, AdapterTraits, folder_name
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import AdapterSource
+from noctaya_core.adapter_search import Search
 from noctaya_core.adapter_verdicts import UNTRIED, Verdict
 from noctaya_core.engine.adapters import AdapterVersion, EngineAdapters
 from pydantic import TypeAdapter
@@ -126,6 +127,11 @@ class Base:
     """What new replicas should start with; empty for no adapters."""
     settled: str = ""
     """Identifies the requests that `launch` was chosen for."""
+    search: Search = field(default_factory=Search)
+    """For the adapters with which the engine can't start."""
+    engine: str = ""
+    """The revision that this search is about, without its adapters."""
+    engine_since: datetime | None = None
     missed_at: datetime | None = None
     """When a replica last failed to get its folders."""
     retired_at: datetime | None = None

@@ -59,6 +59,8 @@ async def engine(container: Container, received: list[Received]) -> None:
     except _Damaged as ending:
         start.obstacle = ending.obstacle
         raise
+    if defect is Defect.TAKES_NO_ADAPTERS and "--enable-lora" in container.words:
+        raise Exit(1, "ValueError: GPT2LMHeadModel does not support LoRA yet.")
     lora = BY_FAMILY[image.family](container, model, container.values("--served-model-name") or [model])
     start.has_loaded = True
     port = int(container.value("--port", "8000"))

@@ -108,6 +108,8 @@ Lora = Vllm | LlamaCpp | Sglang
 
 def _read(container: Container, path: str) -> File:
     for file in container.files_at(path):
+        if file.adapter.start_error:
+            raise Exit(1, file.adapter.start_error.format(path))
         return file
     raise Exit(1, f"failed to load the LoRA adapter {path}")
 

@@ -12,6 +12,7 @@ from noctaya_operator.kube.objects import Object, annotations_of
 
 from world import GPU, Answer, Pod, World, simulated
 from world.machine import monotonic, timestamp
+from world.outside import Defect
 from world.programs.engine import engines_in
 from world.search.faults import Faults
 from world.search.keys import OPEN, key_in, possible_keys
@@ -343,6 +344,8 @@ class Stage(Faults):
         if entry is None or entry["adapter"]["uri"] not in outside.adapters:
             return False
         versions = outside.adapters[entry["adapter"]["uri"]][int(entry.get("version", "1")) - 1 :]
+        if outside.sources[base.source].defect is Defect.TAKES_NO_ADAPTERS:
+            return False
         width = outside.sources[base.source].width
         return all(each.width == width and not (each.is_broken or each.is_refused) for each in versions)
 

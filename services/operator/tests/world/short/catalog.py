@@ -384,6 +384,7 @@ _TURNS = [
     _asleep(Incident("fallback", [*service(settings.OF_THE_FALLBACK), ("ask", "code")])),
 ]
 _ADAPTERS = [
+    Incident("base that takes no adapters", weights("no-lora"), cause="exit code 1"),
     Incident("adapters swapped", service({"variants": variants(sql="law", law="sql")})),
     _awake(Incident("adapter removed", service({"variants": variants(sql="sql")}))),
     Incident("adapter of a larger rank", [("retrain", "chat", "sql", "larger")]),

@@ -25,7 +25,7 @@ def describe_changes(
             continue
         if status.state is VariantState.FAILED:
             fate = "failed, so the previous version answers" if status.digest else "failed"
-            warnings[f"{fate}: {status.message}"].append(name)
+            warnings[": ".join(filter(None, (fate, status.message, status.engine_error)))].append(name)
         elif status.state is VariantState.PENDING:
             notes[status.message or "pending"].append(name)
         else:

@@ -186,6 +186,9 @@ class Slot:
         if self._state.goal is Goal.STOP or self._state.is_ending:
             return
         self.variants.take_verdicts()
+        if self.variants.starts.review(self._equipped, self.service, way_back=self.update.stand_in):
+            self._choose_again()
+            return
         was_rolled_back, way_back = self.update.is_rolled_back, self.update.way_back
         good = self.update.last_good
         self.update.review(self.service)
@@ -193,12 +196,15 @@ class Slot:
             # The former folders may go. Not at once: the service may be changing its replicas.
             asyncio.get_running_loop().call_soon(self._adapters_changed)
         if self.update.is_rolled_back != was_rolled_back:
-            self.follow()
-            if self._state.is_ending:
-                self.service.retire()  # or a waiting request would start the failed engine once more
-            self._host.changed()
+            self._choose_again()
         elif self.update.way_back != way_back:
             self._host.changed()  # the cache may let go of the former weights
+
+    def _choose_again(self) -> None:
+        self.follow()
+        if self._state.is_ending:
+            self.service.retire()  # or a waiting request would start the failed engine once more
+        self._host.changed()
 
     def _bring_to(self, wanted: ServicePlan | None) -> None:
         service = self.service

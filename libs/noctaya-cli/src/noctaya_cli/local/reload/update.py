@@ -71,6 +71,12 @@ class Update:
         return self.last_good if self._wanted.rolls_back else None
 
     @property
+    def stand_in(self) -> ServicePlan | None:
+        """The plan that runs if the wanted one fails."""
+        good = self.way_back
+        return None if good is None or self._obstacle or is_same_revision(good, self._wanted) else good
+
+    @property
     def is_rolled_back(self) -> bool:
         """Whether the last good revision runs in place of the wanted one."""
         return self._status is not None and self._status.state is UpdateState.ROLLED_BACK

@@ -19,6 +19,7 @@ from noctaya_cli.local.adapters.stock import Stock
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.variants import with_adapters
+from noctaya_cli.local.reload.adapter_starts import AdapterStarts
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.status import VariantFields, variant_fields
@@ -48,6 +49,7 @@ class Variants:
     ) -> None:
         self.table: VariantTable | None = None
         self.fields = VariantFields()
+        self.starts = AdapterStarts(changed)
         self._downloads = downloads
         self._service = service
         self._changed = changed
@@ -76,13 +78,15 @@ class Variants:
         running = self._service().plan
         self._plans = [plan for plan in (good, running, wanted) if plan is not None]
         self._follow_bases(wanted, running)
+        self.starts.follow(wanted, self._results_for(wanted), self._service())
         if (base := wanted.adapter_base) is None:
             return wanted
         rank = good.adapters.rank if good and good.adapters else 0
-        results = self._results_for(wanted)
+        results = self.starts.search.for_start(self._results_for(wanted))
         costs_no_restart = running.adapters is not None or not self._known
         if costs_no_restart and any(each.is_pending for each in results.values()):
             rank = rank or RANKS[0]  # a start during a slow check then needs no second one for most adapters
+        rank = rank if self.starts.search.may_keep_slots else 0
         adapters = wanted_adapters(wanted.variants, results, base.support, str(base.directory), rank=rank)
         return with_adapters(wanted, adapters)
 
@@ -98,7 +102,7 @@ class Variants:
         """
         running = self._service().plan
         judged = served if self._stock_of(served) else wanted
-        results = self._results_for(judged)
+        results = self.starts.search.for_status(self._results_for(judged))
         engines = Engines(
             family=Family(served.family or Family.CUSTOM),
             support=judged.adapter_base.support if judged.adapter_base else AdapterSupport(),
@@ -156,6 +160,7 @@ class Variants:
         if self._logging is not None:
             self._logging.cancel()
             self._logging = None
+        self.starts.close()
         self._stocks.clear()
         for task in self._tasks.values():
             task.cancel()

@@ -3,6 +3,7 @@
     1. The results of the Job, and the engine's word on each version, are entered.
     2. Folders that may have been lost are doubted.
     3. Once each adapter has had its first check, the next replicas' launch is chosen: one update for all.
+       It leaves out those with which the engine can't start.
     4. Versions that no engine needs are retired.
     5. The Job gets its next batch.
 
@@ -23,6 +24,7 @@ from noctaya_core.variants import wanted_adapters
 
 from noctaya_operator.decide.adapters.batches import due_tasks, first_batch, retry_times, with_result
 from noctaya_operator.decide.adapters.folders import deletion_time, with_losses, without_unused
+from noctaya_operator.decide.adapters.starts import with_starts
 from noctaya_operator.decide.adapters.verdicts import with_verdicts
 from noctaya_operator.decide.download_site import download_site
 from noctaya_operator.decide.weights import Backend, WeightsDecision, claim_lost_at
@@ -30,6 +32,7 @@ from noctaya_operator.decide.writes import Verb, Write, owned
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.jobs import brings
 from noctaya_operator.judge.adapters import batch_results, job_of, loaded_replicas, start_deadline
+from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.kube.objects import Object, controlled_by, deleting, uid_of
 from noctaya_operator.kube.pods import container_status, state_of, template_of
 from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Batch, Presence, Task, launch_id
@@ -53,6 +56,13 @@ class AdapterStep:
     """Of the Job. They follow that of the record."""
     requeue_after: float | None = None
 
+    @property
+    def starts_anew(self) -> bool:
+        """Whether the next pass tries the engine with other adapters, so that this start decides nothing."""
+        if self.plan is None or (after := self.plan.record.bases.get(self.plan.key)) is None:
+            return False
+        return not after.search.starts_like(self.plan.base.search)
+
 
 class _Revision(NamedTuple):
     plan: ServicePlan
@@ -60,7 +70,7 @@ class _Revision(NamedTuple):
 
 
 def decide_adapters(
-    facts: Facts, plan: ServicePlan, weights: WeightsDecision, repair: RepairStatus | None
+    facts: Facts, judgment: Judgment, plan: ServicePlan, weights: WeightsDecision, repair: RepairStatus | None
 ) -> AdapterStep:
     """Take the next step."""
     revisions = _revisions(facts, plan)
@@ -71,7 +81,7 @@ def decide_adapters(
     record = _with_results(plan.adapters.record, facts)
     record = with_verdicts(record, facts)
     for revision in ready.values():
-        record = _with_revision(record, revision, facts, refill=repair.job if repair else None)
+        record = _with_revision(record, revision, facts, judgment, refill=repair.job if repair else None)
     record = _without_unused(record, revisions, facts)
     record = replace(record, batch=_next_batch(record, ready, facts))
     if record == plan.adapters.record:
@@ -169,7 +179,7 @@ def _with_results(record: AdapterRecord, facts: Facts) -> AdapterRecord:
 
 
 def _with_revision(
-    record: AdapterRecord, revision: _Revision, facts: Facts, *, refill: str | None
+    record: AdapterRecord, revision: _Revision, facts: Facts, judgment: Judgment, *, refill: str | None
 ) -> AdapterRecord:
     """Follow the cache and the spec of one revision. `refill` is the Job that a repair has replaced."""
     plan, adapters = revision
@@ -185,12 +195,14 @@ def _with_revision(
     if awaited:
         return record
     variants = plan.service.spec.variants
+    results = results_of(base, variants, adapters.requests)
+    base = with_starts(base, plan, results, facts, judgment)
     wanted = wanted_adapters(
         variants,
-        results_of(base, variants, adapters.requests),
+        base.search.for_start(results),
         plan.serving.adapter_support,
         adapters.directory,
-        rank=_proven_rank(key, record, facts),
+        rank=_proven_rank(key, record, facts) if base.search.may_keep_slots else 0,
         is_shared=bool(base.cache),
     )
     base = replace(base, launch="", settled=adapters.requests_id)
@@ -317,5 +329,5 @@ def _next_look(record: AdapterRecord, facts: Facts) -> float | None:
     now, batch = facts.now, record.batch
     times = [start_deadline(batch, record.bases[batch.base], facts) if batch else None]
     for key, base in record.bases.items():
-        times += [*retry_times(base), _deletion_time(key, record, facts)]
+        times += [*retry_times(base), base.search.next_look(now), _deletion_time(key, record, facts)]
     return soonest(*((time - now).total_seconds() for time in times if time is not None and time > now))
