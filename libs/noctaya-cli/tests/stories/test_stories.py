@@ -46,7 +46,9 @@ def test_a_waiting_request_gets_the_key_of_the_engine_that_answers() -> None:
 
 
 @pytest.mark.parametrize("entry", [{}, {"command": True}])
-@pytest.mark.parametrize("build", [pytest.param(Build.NEVER_ANSWERS, marks=pytest.mark.release), Build.ANSWERS_500])
+@pytest.mark.parametrize(
+    "build", [pytest.param(Build.NEVER_ANSWERS, marks=pytest.mark.release), Build.ANSWERS_500]
+)
 def test_a_program_that_only_passes_its_health_checks_turns_the_status_red(
     build: Build, entry: Entry
 ) -> None:
