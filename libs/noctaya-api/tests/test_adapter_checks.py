@@ -139,7 +139,7 @@ def refusal(tensors: Tensors, base: Checkpoint, minor: int, flags: str = "", **s
         (classifier(2), RERANKER, 35, "", "served"),
         (classifier(129), RERANKER, 35, "", "--max-lora-cls-labels"),
         (classifier(129), RERANKER, 35, "--max-lora-cls-labels 200", "served"),
-        (lora("bert.pooler.dense"), RERANKER, 33, "", "pooler.dense"),
+        (lora("bert.pooler.dense"), RERANKER, 35, "", "pooler.dense"),
         (lora(), model(QUERY.replace("model", "backbone"), model_type="nemotron_h"), 35, "", "served"),
     ],
 )

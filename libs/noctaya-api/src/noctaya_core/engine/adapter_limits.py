@@ -33,8 +33,8 @@ def unmet_needs(family: Family, line: CommandLine, version: tuple[int, ...]) -> 
         unmet[Need.SEVERAL_SCALES] = "its rank_pattern or alpha_pattern needs vLLM 0.32 or newer"
     if () < version < (0, 33) and "ForCausalLM" not in overrides:
         unmet[Need.TEXT_NAMES] = "it was trained on the model's text part, which needs vLLM 0.33 or newer"
-    if () < version < (0, 34):  # later versions refuse it themselves
-        unmet[Need.POOLER] = "it changes pooler.dense, which vLLM skips; train it without that module"
+    if () < version < (0, 36):  # 0.33 skips it, and later versions name the cause only in their log
+        unmet[Need.POOLER] = "it changes pooler.dense, which vLLM can't apply; train it without that module"
     return unmet
 
 
