@@ -91,6 +91,11 @@ def _is_as_written(variant: VariantVisit, entry: Object) -> bool:
 
 
 def _spare_folders(rest: Rest) -> set[str]:
-    return rest.adapters - {
-        f"{each['name']}-{each.get('digest')}" for each in rest.status.get("variants", ())
-    }
+    """A version that the engine has refused stays, since another engine gets a try with it."""
+    statuses = rest.status.get("variants", ())
+    spare = rest.adapters - {f"{each['name']}-{each.get('digest')}" for each in statuses}
+    for status in statuses:
+        if status["state"] == "Failed" and status["message"].startswith("the engine "):
+            own = sorted(folder for folder in spare if folder.rpartition("-")[0] == status["name"])
+            spare.difference_update(own[:1])
+    return spare
