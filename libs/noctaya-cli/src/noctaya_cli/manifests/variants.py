@@ -2,14 +2,23 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from typing import Protocol
 
 from noctaya_api.messages.variant_parameters import parameter_problems, unmapped
 from noctaya_api.v1alpha1 import LLMService
-from noctaya_api.v1alpha1.llmservice_variants import Variant
 from noctaya_core.parameter_limit import MAX_PARAMETER_BYTES, parameter_bytes
 
-from noctaya_cli.models.settings.variant import VariantSetting
 from noctaya_cli.text.words import listed
+
+
+class _HasParameters(Protocol):
+    """A variant of a manifest, or of a models file."""
+
+    @property
+    def defaults(self) -> Mapping[str, object]: ...
+
+    @property
+    def overrides(self) -> Mapping[str, object]: ...
 
 
 def variant_lines(parameters: Mapping[str, Iterable[str]], engine: str) -> Iterator[str]:
@@ -24,7 +33,7 @@ def variant_lines(parameters: Mapping[str, Iterable[str]], engine: str) -> Itera
         yield f"note: {listed(names)}: requests to {path} don't get {', '.join(lacking)}"
 
 
-def size_warnings(model: str, variants: Iterable[Variant | VariantSetting]) -> Iterator[str]:
+def size_warnings(model: str, variants: Iterable[_HasParameters]) -> Iterator[str]:
     """Warn if a cluster has no room for the parameters of all of a model's variants."""
     size = sum(parameter_bytes(each.defaults, each.overrides) for each in variants)
     if size > MAX_PARAMETER_BYTES:
