@@ -8,7 +8,7 @@ from pathlib import Path
 import httpx
 import pytest
 from noctaya_api.gateway_services import parse_service_list
-from noctaya_api.messages.probe import ANY_PATH, FILE_SUFFIX, Finding, Mode, Outcome, ProbeNotice, Replica
+from noctaya_api.messages.probe import FILE_SUFFIX, Finding, Mode, Outcome, ProbeNotice, Replica
 from noctaya_api.v1alpha1.task import Task
 from noctaya_engine_contract.one_command import environment_of
 from noctaya_kit import Child, free_ports, until
@@ -56,7 +56,7 @@ class Bench:
     def llama_server(self, model: Path, *flags: str) -> Child:
         return self.run("llama-server", "-m", model, "--port", str(self.port), "-c", "512", *flags)
 
-    def probe(self, task: Task | None, baseline: str = "") -> Finding:
+    def probe(self, task: Task | None, *baseline: str) -> Finding:
         """Have the engine probed. The notice calls it ready, so the first tries meet one that still loads."""
         replica = Replica(id="pod", host=HOST, port=self.port, ready=True)
         notice = ProbeNotice(
@@ -120,7 +120,7 @@ def test_an_engine_with_a_key_that_the_gateway_lacks_refuses(bench: Bench) -> No
 @pytest.mark.release
 def test_an_embedder_without_pooling_fails_against_its_predecessor(bench: Bench) -> None:
     bench.llama_server(ensure_model(EMBEDDER) / GGUF, "--embeddings", "--pooling", "none")
-    assert bench.probe(Task.EMBED, ANY_PATH).missed == {"/v1/embeddings": 400}
+    assert bench.probe(Task.EMBED, "/v1/embeddings").missed == "/v1/embeddings"
 
 
 @pytest.mark.release

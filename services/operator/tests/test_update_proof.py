@@ -184,6 +184,31 @@ async def test_a_refusal_that_both_revisions_share_is_compared_only_once():
         assert len(world.state.journal.starts) == 1
 
 
+@simulated
+async def test_the_first_edit_of_a_base_model_takes_one_start():
+    async with served_despite(Defect.NO_CHAT_TEMPLATE) as world:
+        assert (await world.ask(path="/v1/completions")).ok
+        await world.until(lambda: not world.replicas())
+        world.state.journal.starts.clear()
+        await world.change_runtime(container={"image": NEW})
+        assert (await world.ask(path="/v1/completions")).image == NEW
+        await reaches(world, "Verified", within=MINUTE)
+        assert len(world.state.journal.starts) == 1
+
+
+@simulated
+async def test_a_change_to_a_base_model_is_rolled_back_and_names_the_way_out():
+    async with served(asleep=True) as world:
+        world.outside.sources["hf://org/base"] = Weights(defect=Defect.NO_CHAT_TEMPLATE)
+        await change_weights(world, "base")
+        assert (await world.ask()).source == "hf://org/model"
+        assert "updatePolicy to Replace" in world.update()["message"]
+
+        await world.change(updatePolicy="Replace")
+        await world.settle(4 * MINUTE)
+        assert (await world.ask(path="/v1/completions")).source == "hf://org/base"
+
+
 @pytest.mark.parametrize(("task", "state"), [(None, "RolledBack"), ("embed", "Verified")])
 @simulated
 async def test_a_new_refusal_fails_an_update_unless_the_task_has_changed(task, state):

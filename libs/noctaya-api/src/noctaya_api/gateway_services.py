@@ -256,6 +256,11 @@ class ListedService(_Document):
         exclude_if=lambda value: not value,
         description="host and port of the replicas that have answered a probe since they became ready",
     )
+    client_paths: dict[str, tuple[str, ...]] = Field(
+        default_factory=dict,
+        exclude_if=lambda value: not value,
+        description="by host and port: the probe's paths at which a ready replica has answered clients",
+    )
     silent_seconds: NonNegativeInt = Field(
         default=0,
         exclude_if=lambda value: not value,

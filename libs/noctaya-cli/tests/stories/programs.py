@@ -47,6 +47,7 @@ class Build(StrEnum):
     NEVER_ANSWERS = "never-answers"
     REFUSES_THE_PROBE = "refuses-the-probe"
     FAILS_CHATS = "fails-chats"
+    REFUSES_CHATS = "refuses-chats"
     FAILS_THE_PROBE = "fails-the-probe"
     DROPS_THE_PROBE = "drops-the-probe"
 
@@ -226,6 +227,8 @@ class LlamaServer(Engine):
                 connection.reply(400, {"error": {"message": "Unsupported parameter: max_tokens"}})
             case Build.FAILS_CHATS if "prompt" not in request:
                 connection.reply(500, {"error": {"message": "the chat template is broken"}})
+            case Build.REFUSES_CHATS if "prompt" not in request:
+                connection.reply(400, {"error": {"message": "the model has no chat template"}})
             case Build.FAILS_THE_PROBE if "max_tokens" in request:
                 connection.reply(500, {"error": {"message": "KeyError: max_tokens"}})
             case Build.DROPS_THE_PROBE if "max_tokens" in request:

@@ -151,6 +151,32 @@ async def test_an_edit_must_answer_what_the_sleeping_previous_settings_answer(bu
         assert "/v1/chat/completions" in update.message
 
 
+async def assert_edit_takes_one_start(stage: Stage) -> None:
+    before = len(stage.computer.children)
+    await stage.edit("small", {"args": "--temp 0.5", "updatePolicy": "Rollback"})
+    await asyncio.sleep(30)
+    assert (await view(stage)).update.word == "verified"
+    assert len(stage.computer.children) == before + 1
+
+
+@simulated
+async def test_the_first_edit_of_a_base_model_takes_one_start() -> None:
+    async with served(minReplicas=1, **program(Build.REFUSES_CHATS)) as stage:
+        await assert_edit_takes_one_start(stage)
+
+
+@simulated
+async def test_a_change_to_a_base_model_is_rolled_back_and_names_the_way_out() -> None:
+    async with served(minReplicas=1) as stage:
+        assert await answers_after(stage, program(Build.REFUSES_CHATS))
+        assert "updatePolicy to Replace" in (await view(stage)).update.message
+
+        await stage.edit("small", {"updatePolicy": "Replace"})
+        await asyncio.sleep(30)
+        assert "no chat template" in (await stage.answer("small")).text
+        await assert_edit_takes_one_start(stage)
+
+
 @simulated
 async def test_a_load_that_hangs_is_reported_and_left_running() -> None:
     async with served(updatePolicy="Replace", minReplicas=1) as stage:

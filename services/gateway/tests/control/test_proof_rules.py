@@ -6,11 +6,11 @@ from email import message_from_bytes
 from typing import Any
 
 import pytest
-from noctaya_api.messages.probe import ANY_PATH, BROKEN, Finding, Mode, Outcome, ProbeNotice, Replica
+from noctaya_api.messages.probe import BROKEN, Finding, Mode, Outcome, ProbeNotice, Replica
 from noctaya_api.messages.turns import STALE_SECONDS
 from noctaya_api.v1alpha1.task import Task
 from noctaya_gateway.backends.balancer import Access, Address, Balancer
-from noctaya_gateway.proof.forms import effective_status, forms_of
+from noctaya_gateway.proof.forms import effective_status, forms_of, probe_path_of
 from noctaya_gateway.proof.rules import BAR_SECONDS, SKIP_SECONDS, Condition, Probe, ProofRules
 
 OLD, NEW, UNNAMED = (Address(f"10.0.0.{number}", 8000) for number in (1, 2, 3))
@@ -85,24 +85,40 @@ def test_g24_outcomes(task: Task | None, statuses: list[int | None], outcome: Ou
 @pytest.mark.parametrize(
     ("task", "baseline", "statuses", "missed"),
     [
-        pytest.param(Task.GENERATE, CHAT, [500, 200], {CHAT: 500}, id="broken template"),
-        pytest.param(Task.GENERATE, CHAT, [404, 404], {CHAT: 404}, id="lost route"),
-        pytest.param(None, ANY_PATH, [400, 200], {CHAT: 400}, id="first update"),
-        pytest.param(Task.EMBED, ANY_PATH, [400], {"/v1/embeddings": 400}, id="no pooling"),
-        pytest.param(Task.GENERATE, "/v1/completions", [400, 200], {}, id="never had a template"),
-        pytest.param(Task.GENERATE, CHAT, [401, 401], {}, id="new key"),
-        pytest.param(None, CHAT, [500, 500, 200], {}, id="new task"),
-        pytest.param(Task.GENERATE, ANY_PATH, [404, 405], {}, id="own API"),
+        pytest.param(Task.GENERATE, [CHAT], [500, 200], CHAT, id="broken template"),
+        pytest.param(Task.GENERATE, [CHAT], [404, 404], CHAT, id="lost route"),
+        pytest.param(None, [CHAT, "/v1/completions"], [400, 200], CHAT, id="one of two"),
+        pytest.param(Task.EMBED, ["/v1/embeddings"], [400], "/v1/embeddings", id="lost pooling"),
+        pytest.param(Task.EMBED, [], [400], "", id="never had pooling"),
+        pytest.param(Task.GENERATE, ["/v1/completions"], [400, 200], "", id="never had a template"),
+        pytest.param(Task.GENERATE, [CHAT], [401, 401], "", id="new key"),
+        pytest.param(None, [CHAT], [500, 500, 200], "", id="new task"),
     ],
 )
 def test_g24_a_replica_must_answer_what_the_last_good_revision_answers(
-    task: Task | None, baseline: str, statuses: list[int], missed: dict[str, int]
+    task: Task | None, baseline: list[str], statuses: list[int], missed: str
 ) -> None:
     trial = Trial(task=task, baseline=baseline)
     trial.respond(*statuses)
     assert trial.findings["pod"].missed == missed
     assert (trial.outcome is Outcome.FAILED) == bool(missed)
     assert trial.access() is (Access.CLOSED if missed else Access.OPEN)
+
+
+@pytest.mark.parametrize(
+    ("target", "path"),
+    [
+        (b"/v1/messages?beta=true", CHAT),
+        (b"/v1/responses", CHAT),
+        (b"/v1/embeddings", "/v1/embeddings"),
+        (b"/embeddings", None),
+        (b"/v1/messages/count_tokens", None),
+    ],
+)
+def test_g24_a_clients_answer_counts_for_the_form_that_needs_the_same(
+    target: bytes, path: str | None
+) -> None:
+    assert probe_path_of(target) == path
 
 
 def test_g24_an_engine_that_stays_down_after_an_error_has_failed() -> None:

@@ -22,6 +22,7 @@ class Defect(Enum):
     DIES_AT_A_REQUEST = auto()
     ANSWERS_500 = auto()
     FAILS_CHATS = auto()
+    NO_CHAT_TEMPLATE = auto()
     REFUSES_THE_PROBE = auto()
     FAILS_THE_PROBE = auto()
     IGNORES_THE_PROBE = auto()
@@ -94,6 +95,7 @@ def _images() -> dict[str, Image]:
         "example.com/engine:hangs": Image(defect=Defect.NEVER_LOADS),
         "example.com/engine:500": Image(defect=Defect.ANSWERS_500),
         "example.com/engine:fails-chats": Image(defect=Defect.FAILS_CHATS),
+        "example.com/engine:no-template": Image(defect=Defect.NO_CHAT_TEMPLATE),
         "example.com/engine:refuses-probes": Image(defect=Defect.REFUSES_THE_PROBE),
         "example.com/engine:fails-probes": Image(defect=Defect.FAILS_THE_PROBE),
         "example.com/engine:ignores-probes": Image(defect=Defect.IGNORES_THE_PROBE),

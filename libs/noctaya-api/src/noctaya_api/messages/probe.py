@@ -18,8 +18,6 @@ FILE_SUFFIX: Final = "-probe"
 """Turns the name of the file of running replicas into that of the notice."""
 BROKEN: Final = 0
 """Stands for the status of a response that did not come, or not to its end."""
-ANY_PATH: Final = "*"
-"""The baseline of a revision that has never been probed, and so may answer any request."""
 
 
 class _Message(BaseModel):
@@ -55,8 +53,8 @@ class ProbeNotice(_Message):
     mode: Mode = Mode.WATCH
     model: str = Field(default="", description="The main name that this revision serves.")
     task: Task | None = None
-    baseline: str = Field(
-        default="", description="The path at which the last good revision answers the probe, or ANY_PATH."
+    baseline: tuple[str, ...] = Field(
+        default=(), description="The paths at which the last good revision is known to have answered."
     )
     hold_seconds: Annotated[float, Field(ge=0, allow_inf_nan=False)] = Field(
         default=0, description="How long a probe without an outcome may keep requests waiting."
@@ -93,9 +91,8 @@ class Finding(_Message):
     outcome: Outcome = Outcome.PENDING
     status: int | None = Field(default=None, description="The HTTP status behind the outcome, or BROKEN.")
     path: str = Field(default="", description="Where the probe got its answer.")
-    missed: dict[str, int] = Field(
-        default_factory=dict,
-        description="If the probe has failed only by the notice's baseline: the status at each such path.",
+    missed: str = Field(
+        default="", description="The path of the baseline, if only that has failed the probe."
     )
 
 

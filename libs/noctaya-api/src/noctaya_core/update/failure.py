@@ -34,8 +34,8 @@ class Failure:
     """Seconds for which it has to last before it ends an update."""
     probe_status: int | None = None
     """If only the probe has failed, and the engine runs on: its HTTP status, BROKEN or SILENT."""
-    missed: tuple[str, ...] = ()
-    """The paths of `Finding.missed`."""
+    missed: str = ""
+    """The path of `Finding.missed`."""
 
 
 def is_same_failure(failure: Failure, status: UpdateStatus) -> bool:
@@ -52,8 +52,7 @@ def describe_finding(finding: Finding) -> str:
         case Outcome.FAILED if finding.status == BROKEN:
             return "the engine broke the connection during a test request"
         case Outcome.FAILED if finding.missed:
-            replies = (f"to {path} with status {status}" for path, status in finding.missed.items())
-            return f"the engine answered a test request {', and '.join(replies)}"
+            return f"the engine answered a test request to {finding.missed} with status {finding.status}"
         case Outcome.FAILED:
             return f"the engine answered a test request with status {finding.status}"
         case Outcome.SKIPPED:

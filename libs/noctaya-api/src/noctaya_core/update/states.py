@@ -178,6 +178,8 @@ def _fail(
 ) -> UpdateStatus:
     """Record a failure. If it `counts`, the pause before the next try grows."""
     cause = _sentence(failure.message[:_MAX_CAUSE_LENGTH])
+    if failure.missed:
+        cause += " If the model is meant to lose that route, set its updatePolicy to Replace."
     outcome = WENT_BACK if can_go_back else f"There is no rollback, because {status.limitation}."
     tries = (status.failed_tries or 0) + counts
     pause = GROWING_PAUSES[min(tries, len(GROWING_PAUSES)) - 1] if counts else RETRY_PAUSE

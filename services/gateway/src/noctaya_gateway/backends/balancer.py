@@ -20,6 +20,7 @@ left.
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
@@ -111,6 +112,8 @@ class Balancer:
         """It is called when clients' requests have raised a suspicion."""
         self.answered_target = b""
         """The target of the last request that the model has answered, which shows its task."""
+        self.client_paths: defaultdict[Address, set[str]] = defaultdict(set)
+        """The probe's paths at which each address has answered clients since it became ready."""
         self.all_drained = False
         """True while a drain leaves no replica."""
         self.withheld = False
@@ -415,6 +418,7 @@ class Balancer:
 
     def _forget_evidence(self, address: Address) -> None:
         self.suspicions.forget(address)
+        self.client_paths.pop(address, None)
         self.answered_target = b""  # the next replica may have another model
 
     def _rebuild(self) -> None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from noctaya_gateway.fallback.first_content import error_status, has_content
 from noctaya_gateway.keys.usage import NO_USAGE
+from noctaya_gateway.proof.forms import probe_path_of
 from noctaya_gateway.services.inference import runs_model
 
 if TYPE_CHECKING:
@@ -39,6 +40,8 @@ def note_end(balancer: Balancer, address: Address, transaction: Transaction, lin
             return
     _note_variant(transaction)
     balancer.answered_target = target
+    if path := probe_path_of(target):
+        balancer.client_paths[address].add(path)
     balancer.note_output(address, work.client_id)
     if balancer.on_answer is not None:
         balancer.on_answer(address)

@@ -46,6 +46,18 @@ _FORMS: Final = {
     ),
     Task.TRANSCRIBE: (Form("/v1/audio/transcriptions", None),),
 }
+_PROBE_PATHS: Final = {
+    **{form.path.encode(): form.path for forms in _FORMS.values() for form in forms},
+    **dict.fromkeys(
+        (b"/chat/completions", b"/v1/messages", b"/v1/responses", b"/api/chat"), "/v1/chat/completions"
+    ),
+    b"/api/embed": "/v1/embeddings",  # not /embeddings, which llama-server also answers without pooling
+}
+
+
+def probe_path_of(target: bytes) -> str | None:
+    """Return the path of the form that needs the same of an engine as a request to `target`, if any does."""
+    return _PROBE_PATHS.get(target.partition(b"?")[0])
 
 
 def forms_of(task: Task | None) -> list[Form]:

@@ -13,7 +13,7 @@ from enum import Enum, auto
 from http import HTTPStatus
 from typing import Final
 
-from noctaya_api.messages.probe import ANY_PATH, BROKEN, Finding, Mode, Outcome, ProbeNotice, ProbeReport
+from noctaya_api.messages.probe import BROKEN, Finding, Mode, Outcome, ProbeNotice, ProbeReport
 from noctaya_api.messages.turns import STALE_SECONDS
 
 from noctaya_gateway.backends.balancer import Access, Address
@@ -27,7 +27,6 @@ BAR_SECONDS: Final = 900.0
 """How long an unchanged notice bars an address, which may have gone to a good replica since."""
 
 _OF_THE_KEY: Final = frozenset((401, 403))
-_NO_ROUTE: Final = frozenset((404, 405))
 _PASSED: Final = frozenset((Outcome.ANSWERED, Outcome.REFUSED))
 _PROVING: Final = frozenset((Mode.PROVE, Mode.PROVE_OR_SERVE))
 
@@ -63,13 +62,13 @@ class Probe:
     ended: float = math.inf
     retry_at: float = -math.inf
     hindered_since: float = math.inf
-    baseline: str = ""
+    baseline: tuple[str, ...] = ()
     """As in the notice."""
     unanswered: dict[str, int] = field(default_factory=dict)
     """The statuses of the forms that were given up, by path."""
     answered_path: str = ""
-    missed: dict[str, int] = field(default_factory=dict)
-    """Those of `unanswered` that have failed a probe which would otherwise have passed."""
+    missed: str = ""
+    """The path in `unanswered` that has failed a probe which would otherwise have passed."""
 
     def record(self, status: int | None, now: float) -> None:
         """Take the status of the response to the present form; None if no connection could be made."""
@@ -147,19 +146,13 @@ class Probe:
 
     def _pass(self, outcome: Outcome, now: float) -> None:
         """End with this outcome, unless the replica answers less than the last good revision."""
-        self.missed = {
-            path: status for path, status in self.unanswered.items() if self._is_loss(path, status)
-        }
-        self.status = next(iter(self.missed.values()), self.status)
+        self.missed = next(filter(self._is_loss, self.unanswered), "")
+        self.status = self.unanswered.get(self.missed, self.status)
         self.end(Outcome.FAILED if self.missed else outcome, now)
 
-    def _is_loss(self, path: str, status: int) -> bool:
+    def _is_loss(self, path: str) -> bool:
         has_other_task = bool(self.answered_path) and not is_same_task(path, self.answered_path)
-        if has_other_task or status in _OF_THE_KEY:
-            return False
-        if self.baseline == ANY_PATH:
-            return status not in _NO_ROUTE  # a server with an API of its own is not worth a comparison
-        return path == self.baseline
+        return path in self.baseline and not has_other_task and self.unanswered[path] not in _OF_THE_KEY
 
 
 class ProofRules:

@@ -160,6 +160,9 @@ def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedSer
         suspects=service.balancer.suspicions.suspects(),
         can_examine=service.remote is None,
         answered_probe=service.balancer.suspicions.answered_probe(),
+        client_paths={
+            str(address): tuple(sorted(paths)) for address, paths in service.balancer.client_paths.items()
+        },
         progress_seconds=min(service.silence.replicas.values(), default=None),
         silent_seconds=service.silence.stream,
         unanswered_seconds=service.silence.first_output,

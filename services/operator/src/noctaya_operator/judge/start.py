@@ -119,7 +119,7 @@ def _failures(facts: Facts, pods: Sequence[Diagnosis], probe: ProbeResult, stamp
             may_pass=True,
             grace=CONTROLLER_DELAY,
             probe_status=probe.status,
-            missed=tuple(probe.finding.missed),
+            missed=probe.finding.missed,
         )
     if crash is not None:
         yield crash

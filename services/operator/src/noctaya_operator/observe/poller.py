@@ -157,6 +157,7 @@ def health_of(entry: ListedService) -> ListedService:
         suspects=entry.suspects,
         can_examine=entry.can_examine,
         answered_probe=entry.answered_probe,
+        client_paths=entry.client_paths,
         unanswered_seconds=UNANSWERED_AFTER if is_unanswered else 0,
         replicas=answering,
         answered_at=entry.answered_at // 10 * 10 if is_overdue else 0,

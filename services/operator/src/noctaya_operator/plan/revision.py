@@ -108,12 +108,14 @@ class Record(KubeModel):
     """The revision that needs no probe, because this one failed that comparison."""
     successor_status: int | None = None
     """The `probe_status` of the last failure of an update."""
-    successor_missed: list[str] = Field(default_factory=list)
-    """The `missed` paths of that failure."""
-    baseline: str = ""
-    """The path at which it answers the probe; see `noctaya_core.update.baseline`."""
+    successor_missed: str = ""
+    """The `missed` path of that failure."""
+    probed_path: str | None = None
+    """Where it answers the probe: empty for nowhere, None if that is unknown."""
+    client_paths: list[str] = Field(default_factory=list)
+    """The probe's paths at which it has answered clients while that was unknown."""
     failed_alike: bool = False
-    """Whether this revision had that status too when it failed the comparison."""
+    """Whether this revision failed the comparison as the update had failed its probe."""
     agent_images: dict[str, str] = Field(default_factory=dict)
     """By container: the images of an earlier release of ours that its running Pods still have."""
     waits_long: bool = False
@@ -185,12 +187,13 @@ class Update:
         return self.good is not None and self.good.excuses == self.status.revision
 
     @property
-    def baseline(self) -> str:
-        """The path at which the revision that runs must answer the probe; empty if any will do."""
+    def baseline(self) -> tuple[str, ...]:
+        """The paths at which the revision that runs must not fail or refuse the probe."""
         if self.good is None or self.runs_good:
-            return ""
+            return ()
         return baseline_for_update(
-            self.good.baseline,
+            self.good.probed_path,
+            self.good.client_paths,
             has_same_task=self.good.inputs.model.task == self.wanted.model.task,
             can_go_back=self.good_plan is not None,
         )

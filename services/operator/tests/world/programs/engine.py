@@ -234,6 +234,8 @@ class Engine:
         match self.defect:
             case Defect.FAILS_CHATS if "messages" in members:
                 connection.reply(500, {"error": {"message": "the chat template is broken"}})
+            case Defect.NO_CHAT_TEMPLATE if path == "/v1/chat/completions":
+                connection.reply(400, {"error": {"message": "the model has no chat template"}})
             case Defect.REFUSES_THE_PROBE if is_probe:
                 connection.reply(400, {"error": {"message": "user is required"}})
             case Defect.FAILS_THE_PROBE if is_probe:

@@ -102,6 +102,7 @@ _BAD_UPDATES = [
     _MISSING_WEIGHTS,
     _TOO_LARGE,
     Incident("image that fails only chats", image("fails-chats"), cause="chat/completions with status 500"),
+    _asleep(Incident("image without a chat template", image("no-template"), cause="updatePolicy to Replace")),
     Incident("image that never loads", image("hangs"), cause="activationTimeout"),
     Incident("image that never answers", image("mute"), cause="test request"),
     _asleep(Incident("image that fills the disk", image("fills-disk"), cause="ephemeral-storage")),

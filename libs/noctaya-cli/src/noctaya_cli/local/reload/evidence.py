@@ -58,7 +58,13 @@ class Try:
         order = Outcome.ANSWERED, Outcome.REFUSED, Outcome.FAILED, Outcome.PENDING, Outcome.SKIPPED
         return min(findings, key=lambda each: order.index(each.outcome), default=Finding())
 
-    def notice(self, mode: Mode, baseline: str) -> ProbeNotice:
+    @property
+    def client_paths(self) -> set[str]:
+        """The probe's paths at which its replicas have answered clients."""
+        reported = self.service.stats.client_paths if self.service.stats else {}
+        return {path for each in self.replicas for path in reported.get(each.address, ())}
+
+    def notice(self, mode: Mode, baseline: tuple[str, ...]) -> ProbeNotice:
         """Ask the gateway to probe its replicas."""
         endpoint = self.plan.endpoint
         # Clients wait until the run has seen the answer, so that no crash by their requests counts.
@@ -145,7 +151,7 @@ def _failed_probe(finding: Finding) -> Failure | None:
         describe_finding(finding),
         may_pass=True,
         probe_status=finding.status,
-        missed=tuple(finding.missed),
+        missed=finding.missed,
     )
 
 

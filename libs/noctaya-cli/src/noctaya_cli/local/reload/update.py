@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.keep import time_text
-from noctaya_api.messages.probe import ANY_PATH, Mode, Outcome, ProbeNotice
+from noctaya_api.messages.probe import Mode, Outcome, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
 from noctaya_core.engine.tasks import stated_task
-from noctaya_core.update.baseline import baseline_after, baseline_for_update, is_missed_too
+from noctaya_core.update.baseline import baseline_for_update, is_missed_too, probed_path
 from noctaya_core.update.failure import PROBE_FAILED, Failure, describe_finding, is_same_failure
 from noctaya_core.update.states import FAILED, Seen, Wanted, advance, follow_spec, next_look, with_outcome
 
@@ -48,8 +48,10 @@ class Update:
         self._revision = next(self._numbers)
         self._status: UpdateStatus | None = None
         self._good: _Good | None = None
-        self._baseline = ANY_PATH
-        """Of the last good revision."""
+        self._probed_path: str | None = None
+        """Where the last good revision answers the probe: empty for nowhere, None if that is unknown."""
+        self._client_paths: set[str] = set()
+        """The probe's paths at which it has answered clients."""
         self._obstacle = ""
         self._downloads = False
         self._try: Try | None = None
@@ -99,6 +101,8 @@ class Update:
         tried = self._try
         if tried is None or tried.service is not service or not is_same_revision(tried.plan, service.plan):
             tried = self._try = Try(service)
+        if self._good is not None and is_same_revision(service.plan, self._good.plan):
+            self._client_paths |= tried.client_paths
         runs_wanted = is_same_revision(service.plan, self._wanted)
         mode = None
         if runs_wanted and not self.is_rolled_back:
@@ -109,7 +113,7 @@ class Update:
             mode = Mode.COMPARE if self._to_compare is not None else None
         self._follow_spec(service)
         self._given_up = [each for each in self._given_up if each.phase is not ReplicaPhase.GONE]
-        notice = tried.notice(mode, self._required_path) if mode else ProbeNotice()
+        notice = tried.notice(mode, self._baseline) if mode else ProbeNotice()
         barred = {each.name: each.address for each in self._given_up}
         service.set_probe(notice.model_copy(update={"barred": notice.barred | barred}))
 
@@ -125,13 +129,16 @@ class Update:
         return Mode.PROVE_OR_SERVE if self._obstacle else Mode.PROVE
 
     @property
-    def _required_path(self) -> str:
-        """The path at which the revision that runs must answer the probe; empty if any will do."""
+    def _baseline(self) -> tuple[str, ...]:
+        """The paths at which the revision that runs must not fail or refuse the probe."""
         if self._good is None or self.is_rolled_back:
-            return ""
+            return ()
         tasks = {stated_task(plan.endpoint.optional) for plan in (self._good.plan, self._wanted)}
         return baseline_for_update(
-            self._baseline, has_same_task=len(tasks) == 1, can_go_back=not self._obstacle
+            self._probed_path,
+            self._client_paths,
+            has_same_task=len(tasks) == 1,
+            can_go_back=not self._obstacle,
         )
 
     @property
@@ -186,7 +193,8 @@ class Update:
         seen = tried.judge(time.monotonic(), needs_answer=needs_answer, good=self.way_back)
         if seen.served:
             record = self._record(tried)
-            self._baseline = baseline_after(tried.finding, self._baseline if self._status else ANY_PATH)
+            self._probed_path = "" if self._excuse else probed_path(tried.finding)
+            self._client_paths = set()
             self._good = _Good(self._wanted, record)
             self._obstacle = ""
             self._excuse = ""
@@ -210,7 +218,7 @@ class Update:
         if failed is not None and (seen.served or seen.failure):
             self._to_compare = None
             was_ready = any(each.was_ready for each in tried.replicas)
-            self._baseline = baseline_after(tried.finding, self._baseline)
+            self._probed_path = probed_path(tried.finding, self._probed_path)
             if is_missed_too(failed.missed, tried.finding):
                 self._excuse_update(failed, is_alike=True, former=tried)
             elif seen.failure and (was_ready or tried.finding.outcome is Outcome.FAILED):

@@ -22,7 +22,13 @@ from noctaya_core.update.failure import Failure, is_same_failure
 from noctaya_core.update.states import RECHECK, Seen, advance, next_look
 
 from noctaya_operator.decide.outcome import Outcome
-from noctaya_operator.decide.update.record import amended, remember, with_agent_images, with_findings
+from noctaya_operator.decide.update.record import (
+    amended,
+    remember,
+    with_agent_images,
+    with_client_paths,
+    with_findings,
+)
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.pod_wait import is_node_coming
 from noctaya_operator.judge.probe import Proof
@@ -79,11 +85,11 @@ def seen_in_pass(facts: Facts, update: Update, outcome: Outcome, plan: ServicePl
     seen = _seen_of_try(facts, update, outcome)
     if update.good is None:
         return seen
-    good = with_agent_images(facts, update.good)
+    good = with_client_paths(facts, with_agent_images(facts, update.good))
     if seen.failure is not None and not seen.lacks_room_beside:
         failed = {
             "successor_status": seen.failure.probe_status,
-            "successor_missed": list(seen.failure.missed),
+            "successor_missed": seen.failure.missed,
         }
         good = good.model_copy(update=failed)
     return replace(seen, former=amended(update, good))

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from noctaya_api import names
 from noctaya_api.keep import time_text
-from noctaya_api.messages.probe import ANY_PATH, Mode
+from noctaya_api.messages.probe import Mode
 from noctaya_api.v1alpha1.llmservice_update import MAX_INPUTS_LENGTH, GoodRevision
 from noctaya_core.cluster.pull_failure import OURS
-from noctaya_core.update.baseline import baseline_after, is_missed_too
+from noctaya_core.update.baseline import is_missed_too, probed_path
 
 from noctaya_operator.cluster.crashes import engine_started
 from noctaya_operator.facts.facts import Facts
+from noctaya_operator.facts.suspects import is_at
 from noctaya_operator.intent.adoption import waits_long
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.probe import Proof
@@ -78,12 +79,25 @@ def with_findings(facts: Facts, update: Update, judgment: Judgment, record: Reco
     if comparison not in {Proof.PENDING, Proof.SKIPPED}:
         found["compared"] = update.status.since
         result = judgment.probe.result
-        found["baseline"] = baseline_after(result.finding, record.baseline)
+        found["probed_path"] = probed_path(result.finding, record.probed_path)
         misses_too = is_missed_too(record.successor_missed, result.finding)
         if misses_too or comparison is Proof.FAILED:
             found["excuses"] = update.status.revision
             found["failed_alike"] = misses_too or result.status == record.successor_status
-    return with_agent_images(facts, record).model_copy(update=found)
+    return with_client_paths(facts, with_agent_images(facts, record)).model_copy(update=found)
+
+
+def with_client_paths(facts: Facts, record: Record) -> Record:
+    """Add the paths at which the revision's Pods have answered clients, unless a probe has told more."""
+    if record.probed_path is not None:
+        return record
+    pods = [pod for pod in facts.engines if stamp_of(pod) == record.stamp]
+    known = set(record.client_paths)
+    for report in facts.gateway_health or ():
+        for address, paths in report.client_paths.items():
+            if any(is_at(pod, address) for pod in pods):
+                known.update(paths)
+    return record.model_copy(update={"client_paths": sorted(known)})
 
 
 def _comparison(facts: Facts, update: Update, judgment: Judgment) -> Proof:
@@ -128,7 +142,7 @@ def _first_record(facts: Facts, update: Update, judgment: Judgment) -> Record:
         inputs=update.wanted,
         stamp=stamp,
         loads_slowly=_has_loaded_slowly(facts, stamp),
-        baseline=baseline_after(probe.finding, update.good.baseline if update.good else ANY_PATH),
+        probed_path="" if update.is_excused else probed_path(probe.finding),
     )
     if update.is_excused:
         why = "the previous revision failed the test request too"
