@@ -113,9 +113,9 @@ class Scene:
         self.service.start(Supervisor())
         await asyncio.sleep(1)
 
-    def ask(self, client="chat", path=CHAT):
+    def ask(self, client="chat", path=CHAT, text="a"):
         caller = Caller(client, 0)
-        body = b'{"model":"m","messages":[{"role":"user","content":"a"}]}'
+        body = b'{"model":"m","messages":[{"role":"user","content":"%b"}]}' % text.encode()
         headers = [(b"Host", b"h"), (b"User-Agent", client.encode()), (b"Content-Length", b"%d" % len(body))]
         dispatcher = self._gateway.dispatcher
         caller.exchange = dispatcher.open(

@@ -260,3 +260,16 @@ async def test_a_probe_is_no_demand_and_a_turn_ends_it_with_its_timer(scene):
     with patch.object(Prover, "_review") as review:
         await asyncio.sleep(30)
     assert not review.called
+
+
+@pytest.mark.parametrize(
+    ("script", "found"), [(hangs, "failedBeside silence"), (streams(*[TOKEN] * 50, pause=3), "")]
+)
+async def test_clients_that_give_up_in_line_raise_a_suspicion_unless_there_is_output(scene, script, found):
+    await scene.start(concurrency=1)
+    scene.engine.script = script
+    first = scene.ask("first")
+    await scene.ask_in_turn(2, seconds=31)
+    assert await scene.after(61) == found
+    assert bool(scene.engine.probes) == bool(found)
+    assert (first.status, scene.engine.clients) == (None, ["first"])

@@ -435,10 +435,20 @@ class Wait:
         transaction.waited, transaction.line_wait = self.waits()
         if transaction.line_wait >= 0:
             self._service.counts.waited_for_room(transaction.line_wait)
+        if client_left and self._place.is_in_line:
+            self._note_wait_in_vain()
         tally = None if self._detour is None else self._detour.book(client_left=client_left)
         self._leave_fallback()
         self._place.leave()
         return tally
+
+    def _note_wait_in_vain(self) -> None:
+        """Count the wait for room against the busy replicas. A stuck one may never free a slot (rule G22)."""
+        service = self._service
+        _, seconds = self._place.waits()
+        for address in service.balancer.trusted:
+            if seconds > 0 and service.room.running_at(address):
+                service.balancer.note_wait(address, self._now - seconds)
 
     def waits(self) -> tuple[float, float]:
         """Return `Place.waits` of the model's line or the fallback's, whichever is longer."""
