@@ -273,3 +273,14 @@ async def test_clients_that_give_up_in_line_raise_a_suspicion_unless_there_is_ou
     assert await scene.after(61) == found
     assert bool(scene.engine.probes) == bool(found)
     assert (first.status, scene.engine.clients) == (None, ["first"])
+
+
+async def test_a_request_waits_out_the_long_answer_of_a_closed_replica(scene):
+    await scene.start(concurrency=1, activation_timeout=5)
+    scene.engine.script = hangs
+    scene.engine.scripts = {"long": replies(200, after=20), "patient": replies(200)}
+    callers = [scene.ask("long"), scene.ask("patient")]
+    scene.notify(scene.engine)
+    callers.append(scene.ask("patient"))
+    assert await scene.after(22) == "cleared"
+    assert [each.status for each in callers] == [200, 200, 200]

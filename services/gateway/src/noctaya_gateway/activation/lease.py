@@ -95,6 +95,7 @@ class Activation:
     for an activation that fails then. Until `inherited` seconds have passed, a backend that becomes ready
     without an activation of this gateway is in use by the one before it, and demand is kept for it.
     `withheld` says that a drain keeps requests from replicas that may still be there: none begins then.
+    `is_occupied` says that a replica may be back after its running answers: none runs out then.
     `is_wake` says that the pending activation wakes a resident, so that its time says nothing about a start.
     """
 
@@ -106,6 +107,7 @@ class Activation:
         grace: float,
         is_ready: Callable[[], bool],
         excused: Callable[[], bool] = lambda: False,
+        is_occupied: Callable[[], bool] = lambda: False,
         called_off: Callable[[], bool] = lambda: False,
         jitter: Callable[[], float] = random.random,
         inherited: float = 0.0,
@@ -126,6 +128,7 @@ class Activation:
         self.grace = grace
         self._is_ready = is_ready
         self._excused = excused
+        self._is_occupied = is_occupied
         self._called_off = called_off
         self._jitter = jitter
         self._started: float | None = None
@@ -342,6 +345,10 @@ class Activation:
             else:
                 self._resume()
         elif now < self._due:
+            self._schedule(self._due)
+        elif self._is_occupied():
+            self._deadline = now + self.timeout
+            self._queued_at_renewal = self._queue.seconds
             self._schedule(self._due)
         else:
             why = f"no backend became ready within {now - self._started:.0f} seconds"

@@ -109,7 +109,12 @@ class Room:
     @property
     def is_in_use(self) -> bool:
         """Whether a ready replica runs a request of any gateway."""
-        return any(map(self.is_busy, self._balancer.trusted))
+        return any(map(self.is_busy, self._balancer.trusted)) or self.has_busy_closed_replica
+
+    @property
+    def has_busy_closed_replica(self) -> bool:
+        """Whether a replica that has failed its probe still runs a request, and so may only be slow."""
+        return any(map(self.is_busy, self._balancer.suspicions.closed))
 
     def is_busy(self, address: Address) -> bool:
         """Tell whether a replica runs a request of any gateway."""

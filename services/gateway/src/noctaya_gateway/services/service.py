@@ -137,6 +137,7 @@ class Service:
             grace=settings.ready_grace,
             is_ready=lambda: balancer.ready,
             excused=lambda: self.prewarming.notice() is not None or bool(balancer.suspicions.closed),
+            is_occupied=lambda: self.room.has_busy_closed_replica,
             called_off=lambda: self.prewarming.sleeps,
             jitter=jitter,
             inherited=0.0 if aggregated else settings.predecessor_drain,
