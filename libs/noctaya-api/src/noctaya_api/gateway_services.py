@@ -73,7 +73,7 @@ class FailingReplica(_Document):
     answered_elsewhere: bool = Field(
         default=True,
         exclude_if=lambda value: value,
-        description="false unless another replica answers a client that gets these errors",
+        description="false unless another replica answers the requests that get these errors",
     )
 
     @property

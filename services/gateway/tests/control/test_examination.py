@@ -284,3 +284,15 @@ async def test_a_request_waits_out_the_long_answer_of_a_closed_replica(scene):
     callers.append(scene.ask("patient"))
     assert await scene.after(22) == "cleared"
     assert [each.status for each in callers] == [200, 200, 200]
+
+
+async def test_good_and_bad_requests_of_one_client_are_no_comparison(scene):
+    await scene.start(replicas=2)
+    for engine in (scene.engine, scene.other):
+        engine.script = lambda wire: replies(500 if b"poor" in wire.body else 200)(wire)
+    for good_ones in (1, 1, 1, 2, 3, 3):
+        await scene.ask_in_turn(1, text="poor")
+        await scene.ask_in_turn(good_ones, text="good")
+        await asyncio.sleep(12)
+    assert [each.count for each in scene.service.balancer.streaks.open.values()] == [6]
+    assert not scene.report().failing

@@ -43,15 +43,13 @@ def test_old_errors_are_not_listed_and_still_count():
     assert streaks.recent(1000)["a"].count == 4
 
 
-def test_only_a_replica_that_always_answers_the_same_client_is_a_comparison():
+def test_only_a_replica_that_answers_the_same_requests_and_fails_none_is_a_comparison():
     streaks = Streaks[str]()
-    for _ in range(3):
-        streaks.note_error("a", 500, 0, "team")
-    for clients in (["stranger"], ["team"], ["team"], ["team", "team"]):
-        for client in clients:
-            streaks.note_output("b", client)
-        assert not streaks.open["a"].answered_elsewhere, "the errors so far may be those of one bad request"
-        streaks.note_error("a", 500, 0, "team")
+    for checksum in (0, 1, 2):
+        streaks.note_error("a", 500, 0, "team", checksum)
+    for checksum in (0, 7, 8, 1, 1, 2):
+        assert not streaks.open["a"].answered_elsewhere
+        streaks.note_output("b", "team", checksum)
     assert streaks.open["a"].answered_elsewhere
     streaks.note_error("b", 500, 0, "team")
     streaks.note_output("b", "team")

@@ -290,11 +290,11 @@ class Balancer:
         self.mark(address, ready=False)
         self.doubt()
 
-    def note_status(self, address: Address, status: int, client: Hashable = None) -> None:
+    def note_status(self, address: Address, status: int, client: Hashable = None, checksum: int = 0) -> None:
         """Note that a request for the model has failed with `status`, if that is a server error."""
         is_full = status == _UNAVAILABLE and self.in_flight(address) > 1
         if is_error(status) and not is_full and self.is_ready(address):
-            self.suspicions.note_error(address, status, self._clock(), client)
+            self.suspicions.note_error(address, status, self._clock(), client, checksum)
             if self.suspicions.cases:
                 self.on_suspicion()
 
@@ -305,9 +305,9 @@ class Balancer:
             if self.suspicions.cases:
                 self.on_suspicion()
 
-    def note_output(self, address: Address, client: Hashable) -> None:
+    def note_output(self, address: Address, client: Hashable, checksum: int) -> None:
         """Note that a client has got tokens or a whole answer of the model."""
-        self.suspicions.note_output(address, self._clock(), client)
+        self.suspicions.note_output(address, self._clock(), client, checksum)
 
     def note_background(self, address: Address) -> None:
         """Note that a replica has accepted work which it does without a connection."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Generic, TypeVar
@@ -13,7 +14,9 @@ LONGEST_REST: Final = 10.0
 """The seconds after an error in which other replicas come first. They double with each trial that fails."""
 STALE_AFTER: Final = 300
 """Seconds. A success may never come to this gateway: the clients have left, or use another one."""
-_COMPARED_ERRORS: Final = 2
+_COMPARED_REQUESTS: Final = 2
+"""One request may fail by chance, and succeed at its retry."""
+_MOST_REQUESTS: Final = 64
 _MOST_CLIENTS: Final = 64
 
 Replica = TypeVar("Replica")
@@ -33,20 +36,15 @@ class ErrorStreak:
     """Who got the errors."""
     others: dict[Hashable, bool] = field(default_factory=dict)
     """For each other replica that these clients have reached since, whether it has always answered them."""
+    checksums: deque[int] = field(default_factory=lambda: deque(maxlen=_MOST_REQUESTS))
+    """Of the last failed requests, until another replica answers them."""
     compared: int = 0
-    """The errors that it has given in its turn, to requests that did not choose it."""
-    answers: int = 0
-    """How often other replicas have answered these clients since the last error."""
-
-    @property
-    def has_turn(self) -> bool:
-        """Whether it gets their next request. The gaps differ, since each second request may be bad."""
-        return self.count >= AVOIDED_AFTER and self.answers > min(self.compared, _COMPARED_ERRORS)
+    """The failed requests that another replica has answered. Answers to other requests prove nothing."""
 
     @property
     def answered_elsewhere(self) -> bool:
         """Whether another replica shows that the clients' requests are not the cause."""
-        return self.compared >= _COMPARED_ERRORS and any(self.others.values())
+        return self.compared >= _COMPARED_REQUESTS and any(self.others.values())
 
     def rest(self, now: float) -> None:
         """Begin the pause before the next trial."""
@@ -65,14 +63,15 @@ class Streaks(Generic[Replica]):
         self.excused: set[Replica] = set()
         """The replicas that answered when they were last suspected."""
 
-    def note_error(self, replica: Replica, status: int, now: float, client: Hashable = None) -> None:
-        """Extend the streak of a replica."""
+    def note_error(
+        self, replica: Replica, status: int, now: float, client: Hashable = None, checksum: int = 0
+    ) -> None:
+        """Extend the streak of a replica. `checksum` is that of the request, or 0 if it is unknown."""
         streak = self.open.setdefault(replica, ErrorStreak(now, now))
         streak.last = now
-        if streak.has_turn:
-            streak.compared += 1
-        streak.answers = 0
         streak.count += 1
+        if checksum:
+            streak.checksums.append(checksum)
         streak.status = status
         streak.rest(now)
         if len(streak.clients) < _MOST_CLIENTS:
@@ -81,13 +80,15 @@ class Streaks(Generic[Replica]):
             if other is not streak and client in other.clients:
                 other.others[replica] = False
 
-    def note_output(self, replica: Replica, client: Hashable) -> None:
+    def note_output(self, replica: Replica, client: Hashable, checksum: int = 0) -> None:
         """End the streak of a replica that answers a client, and compare the other replicas with it."""
         self.open.pop(replica, None)
         for other in self.open.values():
             if client in other.clients:
                 other.others.setdefault(replica, True)
-                other.answers += 1
+                if checksum in other.checksums:
+                    other.checksums.remove(checksum)
+                    other.compared += 1
 
     def note_trial(self, replica: Replica, now: float) -> None:
         """Note a request for a replica. An avoided replica gets no further one until its result is known."""
@@ -118,26 +119,13 @@ class Streaks(Generic[Replica]):
             return replicas, ()
         first: list[Replica] = []
         second: list[Replica] = []
-        due: list[Replica] = []
         for replica in replicas:
             streak = self.open.get(replica)
-            if streak is None:
-                first.append(replica)
-            elif now >= streak.rests_until and self._is_compared(replica, client):
-                (due if streak.has_turn else second).append(replica)
-            elif now >= streak.rests_until:
+            if streak is None or now >= streak.rests_until:
                 first.append(replica)
             elif streak.count < AVOIDED_AFTER or not self._is_blamed(replica):
                 (second if client in streak.clients else first).append(replica)
-        return (due, first + second) if due else (first, second)
-
-    def _is_compared(self, replica: Replica, client: Hashable) -> bool:
-        """Tell whether a client's requests go to this replica and to others in turn.
-
-        Otherwise its bad prompt would stay at the replica that has cached it, and its good ones at another.
-        """
-        streak = self.open[replica]
-        return streak.count >= AVOIDED_AFTER and client in streak.clients
+        return first, second
 
     def _is_blamed(self, replica: Replica) -> bool:
         return replica not in self.excused or self.open[replica].answered_elsewhere

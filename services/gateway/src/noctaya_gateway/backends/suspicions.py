@@ -143,20 +143,22 @@ class Suspicions(Generic[Replica]):
 
     # What clients see
 
-    def note_output(self, replica: Replica, now: float, client: Hashable = None) -> None:
+    def note_output(self, replica: Replica, now: float, client: Hashable = None, checksum: int = 0) -> None:
         """Note tokens or a whole answer of the model."""
         history = self._histories[replica]
         history.output_at = now
         history.waited = 0.0
         if self.streaks.open:
-            self.streaks.note_output(replica, client)
+            self.streaks.note_output(replica, client, checksum)
         if self.cases and replica in self.cases:
             self.streaks.excused.add(replica)
             self._clear(replica)
 
-    def note_error(self, replica: Replica, status: int, now: float, client: Hashable = None) -> None:
+    def note_error(
+        self, replica: Replica, status: int, now: float, client: Hashable = None, checksum: int = 0
+    ) -> None:
         """Note a server error, also one inside a stream."""
-        self.streaks.note_error(replica, status, now, client)
+        self.streaks.note_error(replica, status, now, client, checksum)
         if self.streaks.open[replica].count % AVOIDED_AFTER == 0:
             self._suspect(replica, now, has_waits=status == HTTPStatus.GATEWAY_TIMEOUT)
 

@@ -6,6 +6,7 @@ Only the last piece of an answer is looked at: here at its end, and by `stalls.p
 from __future__ import annotations
 
 import re
+import zlib
 from typing import TYPE_CHECKING, Final
 
 from noctaya_gateway.fallback.first_content import error_status, has_content
@@ -22,13 +23,23 @@ _LINES_OF_AN_ERROR: Final = 6
 _ACCEPTED: Final = re.compile(rb'"status": ?"(?:queued|in_progress)"')
 
 
+def checksum_of(transaction: Transaction) -> int:
+    """Sum up a request so that its retry is recognised; 0 while its body is incomplete."""
+    if not transaction.body.whole:
+        return 0
+    checksum = zlib.crc32(transaction.request.target)
+    for part in transaction.body.parts:
+        checksum = zlib.crc32(part, checksum)
+    return checksum
+
+
 def note_end(balancer: Balancer, address: Address, transaction: Transaction, lines: int) -> None:
     """Judge a complete response, of so many `lines` if it is a stream. A dying engine may end one well."""
     work = transaction.work
     if work is None or not work.is_answered:
         return
     if lines and (status := error_status(work.last_piece)):
-        balancer.note_status(address, status, work.client_id)
+        balancer.note_status(address, status, work.client_id, work.checksum)
         return
     target = transaction.request.target
     if transaction.usage is None or transaction.usage is NO_USAGE:
@@ -42,7 +53,7 @@ def note_end(balancer: Balancer, address: Address, transaction: Transaction, lin
     balancer.answered_target = target
     if path := probe_path_of(target):
         balancer.client_paths[address].add(path)
-    balancer.note_output(address, work.client_id)
+    balancer.note_output(address, work.client_id, work.checksum)
     if balancer.on_answer is not None:
         balancer.on_answer(address)
 
@@ -52,10 +63,10 @@ def note_given_up(balancer: Balancer, address: Address, transaction: Transaction
     if (work := transaction.work) is None:
         return
     if status := error_status(work.last_piece):
-        balancer.note_status(address, status, work.client_id)
+        balancer.note_status(address, status, work.client_id, work.checksum)
     elif work.is_answered and has_content(work.last_piece):
         _note_variant(transaction)
-        balancer.note_output(address, work.client_id)
+        balancer.note_output(address, work.client_id, work.checksum)
     elif transaction.body.whole and not transaction.answer.blocked:
         balancer.note_wait(address, work.began_at)
 

@@ -171,7 +171,7 @@ class _Replica:
             if work is None or not work.is_answered or error_status(work.last_piece):
                 continue
             if not is_noted and has_content(work.last_piece):
-                self.service.balancer.note_output(self.address, work.client_id)
+                self.service.balancer.note_output(self.address, work.client_id, work.checksum)
                 is_noted = True
             work.last_piece = b""
 

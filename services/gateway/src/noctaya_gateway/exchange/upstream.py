@@ -16,7 +16,7 @@ from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.client.wire import chunk, render_request_head
 from noctaya_gateway.errors import BackendUnavailable, GatewayError, InputTooLong, UseHttp
 from noctaya_gateway.exchange.dialler import Dialler
-from noctaya_gateway.exchange.evidence import note_end, note_given_up
+from noctaya_gateway.exchange.evidence import checksum_of, note_end, note_given_up
 from noctaya_gateway.exchange.own_answers import stand_in
 from noctaya_gateway.exchange.priority import with_priority
 from noctaya_gateway.exchange.tokens.asked_stream import AskedStream
@@ -195,6 +195,8 @@ class Upstream:
             service.room.begin(work, address, transaction.body.parts)
             self._starting = work
             work.last_piece = b""
+            if service.balancer.streaks.open:
+                work.checksum = checksum_of(transaction)
         self._address = transaction.address = address
         transaction.attempts += 1
         service.balancer.opened(address)
@@ -356,8 +358,8 @@ class Upstream:
             self._reader = usage_reader(headers, self._asked)
 
     def _note(self, status: int) -> None:
-        if self._transaction.work is not None and self._address is not None:
-            self._service.balancer.note_status(self._address, status, self._transaction.work.client_id)
+        if (work := self._transaction.work) is not None and self._address is not None:
+            self._service.balancer.note_status(self._address, status, work.client_id, work.checksum)
 
     def _send_without_foreign_parts(self) -> bool:
         """Send a refused request again if its history has parts that only a provider reads; True if so."""

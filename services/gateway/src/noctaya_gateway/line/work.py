@@ -39,6 +39,8 @@ class Work:
     is_answered: bool = False
     last_piece: bytes = b""
     """The last bytes of its answer, until the stall watch has looked at them."""
+    checksum: int = 0
+    """Of its target and body. It is computed only while a replica gives errors."""
     is_heavy: bool = False
     """Whether an engine with priorities should take other requests first. `Room.begin` sets it."""
     avoided: frozenset[Address] = frozenset()
