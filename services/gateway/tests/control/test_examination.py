@@ -296,3 +296,13 @@ async def test_good_and_bad_requests_of_one_client_are_no_comparison(scene):
         await asyncio.sleep(12)
     assert [each.count for each in scene.service.balancer.streaks.open.values()] == [6]
     assert not scene.report().failing
+
+
+async def test_a_response_that_a_closed_replica_may_hold_is_not_called_missing(scene):
+    await scene.start(replicas=2)
+    scene.engine.script = hangs
+    scene.other.script = replies(404)
+    scene.notify(scene.engine)
+    caller = scene.ask(path="/v1/responses/resp_1/cancel")
+    await asyncio.sleep(1)
+    assert caller.status == 503

@@ -222,7 +222,7 @@ async def _search(exchange: Prepared) -> None:
         location = await transaction.context.stored.search(transaction.stored, [(service, keys)])
     except LookupUnavailable as error:
         transaction.task = None
-        if service.balancer.has_choice:
+        if service.balancer.has_choice or service.balancer.suspicions.closed:
             exchange.failed(error)
             return
     else:

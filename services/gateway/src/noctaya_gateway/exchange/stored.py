@@ -143,14 +143,14 @@ class StoredObjects:
         return None
 
     def _may_hide(self, service: Service, path: str) -> bool:
-        """Whether a replica that can't be asked may have the object: all are drained, or the one that had it
-        fails its probes, as a busy engine may."""
+        """Whether a replica that can't be asked may have the object: all are drained, one is closed, or the
+        one that had it fails its probes, as a busy engine may."""
         key, address = self._places.get(path, ("", None))
         balancer = service.balancer
         unready = (
             key == service.key and address in balancer.addresses and address not in balancer.ready_addresses
         )
-        return (unready or balancer.withheld) and may_return(service)
+        return (unready or balancer.withheld or bool(balancer.suspicions.closed)) and may_return(service)
 
     async def _ask(
         self, location: Location, path: str, lines: Sequence[bytes]
