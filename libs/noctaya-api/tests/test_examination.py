@@ -44,7 +44,7 @@ def standings(*reports: ListedService, is_closed: bool = True, has_all: bool = T
         (report(Stage.CLEARED), []),
         (report(Stage.FAILED_BESIDE), [Standing.ASKED]),
         (report(Stage.FAILED_ALONE, case="earlier"), [Standing.ASKED]),
-        (report(Stage.FAILED_ALONE, symptom=Symptom.SILENCE), [Standing.CLOSED]),
+        (report(Stage.FAILED_ALONE, symptom=Symptom.SILENCE), [Standing.REPORTED]),
         (OLDER, []),
     ],
 )
@@ -57,6 +57,10 @@ def test_a_replica_is_broken_only_if_the_other_gateway_agrees(
 def test_missing_reports_neither_open_a_replica_nor_condemn_it() -> None:
     assert standings() == [Standing.ASKED]
     assert standings(FAILED, has_all=False) == [Standing.CLOSED]
+
+
+def test_a_silence_that_does_not_count_keeps_no_replica_closed() -> None:
+    assert standings(report(Stage.FAILED_ALONE, symptom=Symptom.SILENCE)) == [Standing.REPORTED]
 
 
 def test_only_a_failure_that_counts_closes_a_replica() -> None:

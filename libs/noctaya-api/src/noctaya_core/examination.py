@@ -109,13 +109,14 @@ def _follow(
     has_all_gateways: bool,
 ) -> Case | None:
     replies = [each for each in evidence if each.id == case_id and each.stage is not Stage.FAILED_BESIDE]
-    failures = [each for each in replies if each.stage is Stage.FAILED_ALONE and each.symptom in counting]
+    failures = [each for each in replies if each.stage is Stage.FAILED_ALONE]
     if not replies or len(replies) < gateways:
         standing = Standing.ASKED
     elif any(each.stage is Stage.CLEARED for each in replies):
         return None
     elif len(failures) == gateways and has_all_gateways:
-        standing = Standing.BROKEN
+        all_count = all(each.symptom in counting for each in failures)
+        standing = Standing.BROKEN if all_count else Standing.REPORTED
     else:
         standing = Standing.CLOSED
 
