@@ -11,6 +11,7 @@ import pytest
 from cluster import NAMESPACE
 from noctaya_api import names
 from noctaya_operator.kube.resources import EVENTS, SERVICES
+from noctaya_operator.plan.turns import deletion_cost
 from samples import STANDBY_RUNTIME, standby_spec
 from world import Defect, Node, World, simulated
 from world.combinations import cases
@@ -260,6 +261,21 @@ async def test_a_long_answer_that_fills_the_engine_is_not_cut(gateway: str) -> N
         await world.settle(30)
         assert is_left_alone(world)
         assert world.condition("Degraded")[0] == "False"
+
+
+@pytest.mark.release
+@simulated
+async def test_a_closed_replica_with_a_long_answer_is_the_last_to_stop() -> None:
+    async with serving(nodes=2, endpoint=LIMITED, **PAIR) as world:
+        for pod in world.replicas():
+            engines_in(pod)[0].limit_slots(1)
+        long = world.ask(seconds=260)
+        world.ask(seconds=200)
+        await traffic(world, 240, every=10, patience=30)
+        assert world.condition("Degraded") == ("True", "EngineSilent")
+        costs = {pod.name: deletion_cost(pod.stored) for pod in world.replicas()}
+
+        assert costs.pop((await long).pod.name) > max(costs.values())
 
 
 # Where Noctaya may not act

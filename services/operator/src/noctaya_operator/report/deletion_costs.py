@@ -6,7 +6,7 @@ their nodes and ages.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from itertools import permutations
 from typing import Final
 
@@ -38,7 +38,7 @@ def deletion_costs(facts: FrontendFacts) -> dict[Key, dict[str, str | None]]:
     for pod in pods:
         if key_of(pod) in yielding:
             wanted[key_of(pod)] = FIRST_TO_STOP
-        elif only_errors(pod, reports or ()) or any(is_at(pod, address) for address in closed):
+        elif reports and _is_failing(pod, reports, closed):
             wanted[key_of(pod)] = NEXT_TO_STOP
         elif _written(pod) in {FIRST_TO_STOP, *_FORMER}:
             wanted[key_of(pod)] = None
@@ -57,6 +57,12 @@ def deletion_costs(facts: FrontendFacts) -> dict[Key, dict[str, str | None]]:
         for key, cost in wanted.items()
         if cost != present[key]
     }
+
+
+def _is_failing(pod: Object, reports: Sequence[ListedService], closed: Collection[str]) -> bool:
+    """Tell whether a replica is of no use. A closed one with a long answer may only be busy with that."""
+    is_closed = any(is_at(pod, address) for address in closed)
+    return only_errors(pod, reports) or (is_closed and not _loss(pod, reports).answer_seconds)
 
 
 def _costs_by_answers(pods: Sequence[Object], reports: Sequence[ListedService]) -> Mapping[Key, str | None]:
