@@ -280,6 +280,12 @@ def test_a_trainers_folder(service: Service, hub: Hub, served: Served) -> None:
     assert recognise(listing) == Adapter(is_gguf=False, base=str(service.base))
 
 
+def test_the_bases_template_is_the_same_when_saved_on_windows(service: Service) -> None:
+    (service.base / "chat_template.jinja").write_bytes(b"{{ a }}\n{{ b }}")
+    (service.trained / "chat_template.jinja").write_bytes(b"{{ a }}\r\n{{ b }}")
+    assert not service.bring().message
+
+
 def test_neither_a_pickle_nor_a_pipe_is_opened(service: Service) -> None:
     (service.trained / WEIGHTS).rename(service.trained / "adapter_model.bin")
     os.mkfifo(service.trained / WEIGHTS)

@@ -86,8 +86,9 @@ def read_tokenizer(sizes: Mapping[str, int], open_file: Opener) -> Tokenizer:
     generation = files.object("generation_config.json") or files.object("config.json") or {}
     stated = generation.get("eos_token_id")
     end_ids = [added.get(end_token), *(stated if isinstance(stated, list) else [stated])]
+    template = _chat_template(files, settings).replace("\r\n", "\n")  # Jinja treats both alike
     return Tokenizer(
-        chat_template=_chat_template(files, settings).strip(),
+        chat_template=template.strip(),
         added=added,
         end_token=end_token,
         end_ids=frozenset(each for each in end_ids if type(each) is int),
