@@ -57,7 +57,7 @@ async def test_an_awake_vllm_takes_adapters_and_the_next_run_needs_no_hub(
 
     write_peft_adapter(models / "sql", base, seed=2)
     await eventually(is_retrained, every=0.5)
-    await eventually(lambda: "variant sql: a new version answers" in run.output)
+    await eventually(lambda: "variant sql: a new version passed the check" in run.output)
     assert run.events("process_started") == starts
     usage = CliRunner(env={"XDG_STATE_HOME": str(run.directory)}).invoke(app, ["usage", "sql", "--local"])
     assert "`noctaya usage base` counts it" in usage.stderr

@@ -68,6 +68,12 @@ def test_every_sentence_can_be_made(kind: EventKind) -> None:
     assert sentence is None or "{" not in sentence
 
 
+def test_a_failed_state_comes_with_its_cause() -> None:
+    details = {"phase": Phase.DEGRADED, "reason": "one-1 does not answer"}
+    event = Event(EventKind.PHASE, "one", 0.0, 0.0, details=details)
+    assert describe(event) == "failed: one-1 does not answer"
+
+
 def test_plain_lines_have_a_time_and_a_service() -> None:
     out = io.StringIO()
     lines = PlainLines(out, timelines=TimelineRecorder())

@@ -65,7 +65,9 @@ DOWNLOAD_STATES = {
 def describe(event: Event) -> str | None:
     """What happened, in a few words; None for events that only matter to programs."""
     if event.kind is EventKind.PHASE:
-        return STATE_OF_PHASE.get(str(event.details["phase"]), State.UNKNOWN)
+        state = STATE_OF_PHASE.get(str(event.details["phase"]), State.UNKNOWN)
+        reason = event.details.get("reason")
+        return f"{state}: {reason}" if reason and state is State.FAILED else state
     if _starts_or_stops(event):
         return "its engine is starting" if event.details["to"] else "its engine is stopping"
     sentence = SENTENCES.get(event.kind)

@@ -30,7 +30,7 @@ def describe_changes(
             notes[status.message or "pending"].append(name)
         else:
             is_new_version = former is not None and former.digest not in {None, status.digest}
-            notes["a new version answers" if is_new_version else "ready"].append(name)
+            notes["a new version passed the check" if is_new_version else "ready"].append(name)
             if remark := remarks.get(name):
                 notes[remark].append(name)
     yield from ((EventKind.NOTE, line) for line in _lines(notes, others="changed too"))
