@@ -143,6 +143,13 @@ def test_the_error_of_a_vllm_worker_is_found_behind_all_that_point_to_it(error: 
     assert cause_of("\n".join(log)) == cause
 
 
+@pytest.mark.parametrize("error", ["gguf.cpp:143: GGML_ASSERT(n) failed", "CUDA error: out of memory"])
+def test_an_abort_is_found_behind_a_debuggers_list_of_threads(error: str) -> None:
+    threads = [f"[New LWP {number}]" for number in range(300)]
+    log = "\n".join([error, *threads, "[Inferior 1 (process 7) detached]"])
+    assert error_line(log) == error
+
+
 def test_a_traceback_that_the_engine_survived_is_not_its_error() -> None:
     before_error = recorded("vllm-kv").partition("EngineCore failed to start")[0].rpartition("\n")[0]
     assert "ModuleNotFoundError" in before_error

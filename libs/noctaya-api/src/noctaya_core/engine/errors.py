@@ -41,6 +41,8 @@ _LLAMACPP_PLAIN: Final = re.compile(r"(?:ggml|gguf|llama|alloc)_\w{1,60}: ")
 """A line of llama.cpp without time and level: from an older build, from Ollama's runner, or from Vulkan."""
 _LLAMACPP_ABORT: Final = re.compile(r"(?:\d{1,9}(?:\.\d{1,3}){3} E )?((?:CUDA|ROCm) error: .+)")
 _ASSERTION: Final = re.compile(r"[\w.-]{1,60}:\d{1,6}: GGML_ASSERT\(.+")
+_THREAD_NOTE: Final = re.compile(r"\[New LWP \d{1,10}\]")
+"""If gdb is installed, llama.cpp's backtrace begins with such a line for each of its many threads."""
 _SURVIVED: Final = re.compile(r"preset\.ini$|pinned memory|failed to initialize (?:CUDA|ROCm)")
 """llama.cpp goes on without presets, which `--offline` always misses, without pinning, and without a GPU."""
 _EXCEPTION: Final = re.compile(r"[\w.]{0,120}(?:Error|Exception): | +Value error, ")
@@ -236,9 +238,9 @@ def _cause_in(line: str) -> Cause | None:
 
 def _last_lines(log: str) -> list[str]:
     if len(log) <= MAX_LOG:
-        return log_lines(log)
+        return [line for line in log_lines(log) if not _THREAD_NOTE.fullmatch(line)]
     # The rest of a line that was cut may be the rest of a secret.
-    return log_lines(log[-MAX_LOG:].partition("\n")[2]) or ["…"]
+    return _last_lines(log[-MAX_LOG:].partition("\n")[2]) or ["…"]
 
 
 def _tail(lines: Sequence[str], size: int) -> list[str]:
