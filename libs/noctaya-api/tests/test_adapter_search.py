@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from noctaya_api.v1alpha1.llmservice_variants import Variant
 from noctaya_core.adapter_search import FailedStart, Search, after_failure, after_start, resumed
+from noctaya_core.adapter_verdicts import ANSWERED, Verdict
 from noctaya_core.engine.adapters import AdapterSupport, AdapterVersion, EngineAdapters
 from noctaya_core.variants import AdapterResult, wanted_adapters
 
@@ -24,6 +25,7 @@ class Model:
     version: str = "1"
     least_rank: int = 0
     way_back: EngineAdapters | None = None
+    verdicts: dict[str, Verdict] = field(default_factory=dict)
     search: Search = field(default_factory=Search)
     now: datetime = datetime(2030, 1, 1, tzinfo=UTC)
 
@@ -33,7 +35,7 @@ class Model:
         versions = [
             AdapterVersion(folder=f"v{at}", digest="", rank=rank) for at, rank in enumerate(self.ranks)
         ]
-        results = {each.folder: AdapterResult(versions=(each,)) for each in versions}
+        results = {each.folder: AdapterResult(versions=(each,), verdicts=self.verdicts) for each in versions}
         variants = [Variant(name=name, adapter={"uri": "hf://a/b"}, version=self.version) for name in results]
         self.search = resumed(self.search, variants, results, serves=False, now=self.now)
         for count in range(1, 50):
@@ -75,6 +77,15 @@ def test_a_named_adapter_costs_one_start_until_its_version_changes(error: str) -
     model.wake(lambda _: "")
     assert model.search.left_out == {"v11"}
     model.version = "2"
+    model.wake(lambda _: "")
+    assert not model.search.left_out
+
+
+def test_a_named_adapter_that_has_answered_gets_another_try() -> None:
+    model = Model([8], verdicts={"v0": ANSWERED})
+    model.wake(lambda adapters: "failed to load lora adapter '/v0/a.gguf'" if adapters.folders else "")
+    assert model.search.left_out == {"v0"}
+    model.now += timedelta(minutes=15)
     model.wake(lambda _: "")
     assert not model.search.left_out
 

@@ -150,7 +150,8 @@ def after_failure(
         return search.faults | {each.folder: replace(fault, version=tried[each]) for each in versions}
 
     if named := _named(start, suspects):
-        return replace(search, faults=blame(named, is_sure=True))
+        proven = {result.proven for result in results.values()}
+        return replace(search, faults=blame(named, is_sure=proven.isdisjoint(named)))
     if named := _named(start, list(tried)):
         return replace(search, faults=blame(named, is_sure=False))  # it has loaded them before
     if start.adapters and not (tried or start.way_back):
