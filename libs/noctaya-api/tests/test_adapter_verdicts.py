@@ -16,7 +16,8 @@ REFUSED = Verdict(refusal="no such module", attempt="first")
 @pytest.mark.parametrize(
     ("verdicts", "state", "offered", "kept"),
     [
-        ({"c": UNTRIED, "b": UNTRIED}, "Ready", "c", "c"),
+        ({"c": UNTRIED, "b": UNTRIED, "a": UNTRIED}, "Ready", "c", "ca"),
+        ({"c": ANSWERED, "b": UNTRIED}, "Ready", "c", "c"),
         ({"c": UNTRIED, "b": UNTRIED, "a": ANSWERED}, "Ready", "ca", "ca"),
         ({"c": UNTRIED, "b": ANSWERED, "a": ANSWERED}, "Ready", "cb", "cb"),
         ({"c": ANSWERED, "b": ANSWERED}, "Ready", "c", "c"),

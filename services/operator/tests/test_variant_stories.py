@@ -154,6 +154,18 @@ async def test_the_last_version_that_answered_stands_in_for_a_refused_one(
 
 
 @simulated
+async def test_a_version_without_a_verdict_stays_until_a_newer_one_has_answered() -> None:
+    async with serving() as world:
+        await edit(world, sql=SQL, law=LAW)
+        await edit(world, sql=SQL, law=world.outside.retrain(LAW.source, is_refused=True))
+        await world.ask(model="law")
+        await world.settle(20)
+
+        assert states(world) == {"sql": "Ready", "law": "Failed"}
+        await assert_answers(world, law=LAW)
+
+
+@simulated
 async def test_replicas_with_their_own_copies_go_back_to_the_version_that_answered() -> None:
     async with serving(cache="none") as world:
         await edit(world, sql=world.outside.retrain(SQL.source, is_refused=True))

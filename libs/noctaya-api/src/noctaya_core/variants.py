@@ -42,9 +42,14 @@ class AdapterResult:
         return next((version for version in self.versions if self.verdict(version).has_answered), None)
 
     @property
+    def reserve(self) -> AdapterVersion | None:
+        """The version to go back to. Without a proven one it is the oldest, which may have served unseen."""
+        return self.proven or next(reversed(self.candidates), None)
+
+    @property
     def kept(self) -> set[str]:
         """The folders that stay on the disk even if no engine knows them."""
-        versions = (*self.versions[:1], *self.candidates[:1], self.proven)
+        versions = (*self.versions[:1], *self.candidates[:1], self.reserve)
         return {version.folder for version in versions if version}
 
 

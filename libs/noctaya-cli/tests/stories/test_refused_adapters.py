@@ -72,6 +72,22 @@ async def test_the_last_version_that_answered_outlasts_retraining_and_restarts()
 
 
 @simulated
+async def test_a_version_without_a_verdict_stays_until_a_newer_one_has_answered() -> None:
+    async with answering() as stage:
+        (file,) = cache_directory().glob("adapters-*/.verdicts.json")
+        file.unlink()  # a cache of 0.11 has none
+        await stage.restart("SIGTERM")
+        assert await state(stage) == "Ready"
+        await train(stage, "refused")
+        await stage.restart("SIGTERM")
+        assert (await state(stage), copies()) == ("Ready", 2)
+
+        await stage.answer("sql")
+        assert await state(stage) == "Failed"
+        assert await applied(stage) == "first"
+
+
+@simulated
 async def test_another_version_or_engine_gets_another_try() -> None:
     async with answering() as stage:
         await train(stage, "refused")

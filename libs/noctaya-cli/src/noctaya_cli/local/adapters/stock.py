@@ -240,7 +240,18 @@ class Stock:
         self._verdicts.keep_only(listed)
         for adapter in self._adapters.values():
             adapter.keep_only(listed)
+        self._remember_reserves()
         await self._sweep(listed)
+
+    def _remember_reserves(self) -> None:
+        """The agent tells the next run only of each variant's newest version."""
+        reserves = filter(None, (result.reserve for result in self._judged_results().values()))
+        changes = {
+            version.folder: Judged(version=version, verdict=UNTRIED, base=self._base_version)
+            for version in reserves
+            if version.folder not in self._verdicts.entries
+        }
+        self._verdicts.change(changes)
 
     async def _sweep(self, listed: set[str]) -> None:
         in_use = listed.intersection(self._in_use())
@@ -316,15 +327,16 @@ class Stock:
 
 
 def _with_verdicts(checked: AdapterResult, entries: Sequence[Judged], attempt: str) -> AdapterResult:
-    """Add the engine's word, and the versions that have answered in other runs."""
+    """Add the engine's word, and the versions that other runs have kept in reserve."""
     if not (checked.versions and entries):
         return checked
     verdicts = {each.version.folder: each.verdict for each in entries}
     newest = checked.versions[0].folder
     if newest in verdicts and not (checked.is_pending or checked.failure):
         verdicts[newest] = verdicts[newest].after(UNTRIED, attempt)
-    proven = [each.version for each in entries if each.verdict.has_answered]
-    return replace(checked, versions=tuple(dict.fromkeys((*checked.versions, *proven))), verdicts=verdicts)
+    known = {version.folder for version in checked.versions}
+    earlier = [each.version for each in entries if not (each.verdict.refusal or each.version.folder in known)]
+    return replace(checked, versions=(*checked.versions, *earlier), verdicts=verdicts)
 
 
 def _version_of(plan: ServicePlan, base: AdapterBase) -> str:
