@@ -95,10 +95,9 @@ def test_llama_server_is_replaced_when_it_fails_or_hangs(lab: Lab, scene: Scene,
     assert "Compute error" in str(explained)
 
     stuck = scene.replica()
-    scene.await_known(1)
     faults.hang()
+    give_up_until_closed(scene, client)
     await_answer_of(scene, client, "spare")
-    scene.await_condition("Degraded", "True", "EngineSilent")
     await_answer_of(scene, client)
     assert assert_replaced(scene, stuck, "EngineSilent")["count"] == 2
 

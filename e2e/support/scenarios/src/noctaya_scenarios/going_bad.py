@@ -1,6 +1,8 @@
 """Runtimes whose engines go bad on demand, and a client that gives up as people do."""
 
 import re
+import shlex
+import subprocess
 from pathlib import Path
 from typing import Final
 
@@ -58,7 +60,9 @@ def real_vllm(scene: Scene, folder: Path) -> str:
     weights = write_random_checkpoint(folder / "model")
     arguments = ["serve", str(weights), "--served-model-name=chat", "--dtype=float32", "--enforce-eager"]
     arguments += ["--max-model-len=256", "--kv-cache-memory-bytes=100000000"]
-    spec = _mounted("vllm", folder, arguments, {"TORCHDYNAMO_DISABLE": "1", "HOME": "/tmp"})
+    _write_lscpu(folder / "lscpu")
+    variables = {"TORCHDYNAMO_DISABLE": "1", "HOME": "/tmp", "PATH": f"{folder}:/usr/local/bin:/usr/bin:/bin"}
+    spec = _mounted("vllm", folder, arguments, variables)
     return scene.runtime("vllm", spec=spec | {"family": "vllm"})
 
 
@@ -86,6 +90,13 @@ def assert_replaced(scene: Scene, pod: str, reason: str) -> Object:
     scene.await_event("EngineReplaced")
     scene.until(lambda: pod not in scene.running_pods("backend"), within=READY_SECONDS, what="its end")
     return replaced
+
+
+def _write_lscpu(script: Path) -> None:
+    """Give vLLM this machine's answer of a program that the stub's image lacks."""
+    cores = subprocess.check_output(["lscpu", "--json", "--extended=CPU,CORE,NODE", "--online"], text=True)
+    script.write_text(f"#!/bin/sh\necho {shlex.quote(cores)}\n")
+    script.chmod(0o755)
 
 
 def _readme_specs() -> tuple[Object, Object]:
