@@ -10,7 +10,7 @@ from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.json_client import Response, Unreadable
 from noctaya_gateway.catalogue.model_names import ModelNames
 from noctaya_gateway.proof.forms import Form
-from noctaya_gateway.variants.verdicts import AdapterVerdicts
+from noctaya_gateway.services.adapter_verdicts import AdapterVerdicts
 
 TABLE = VariantTable.model_validate({"variants": [{"name": "sql", "adapter": {"folders": ["sql-2"]}}]})
 WORDS = "LoRA adapter 'sql-2' was found but could not be loaded."

@@ -23,10 +23,10 @@ from noctaya_gateway.exchange.tokens.request import engine_path
 from noctaya_gateway.exchange.upstream import Owner, Upstream
 from noctaya_gateway.exchange.variant_choice import current_variant, missing_adapter, only_counts
 from noctaya_gateway.keys.authenticator import CREDENTIAL_HEADERS
+from noctaya_gateway.services.adapter_verdicts import refusal_words
 from noctaya_gateway.variants import adapters
 from noctaya_gateway.variants.adapters import LLAMACPP, SGLANG, ListedAdapter
 from noctaya_gateway.variants.parameters import add_end_tokens, put
-from noctaya_gateway.variants.verdicts import refusal_words
 
 if TYPE_CHECKING:
     from noctaya_gateway.backends.balancer import Address

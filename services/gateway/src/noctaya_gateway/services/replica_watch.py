@@ -30,10 +30,10 @@ from noctaya_gateway.proof.forms import Form
 from noctaya_gateway.proof.prover import Prover, read_notice
 from noctaya_gateway.proof.rules import Condition
 from noctaya_gateway.proof.sender import send_form
+from noctaya_gateway.services.adapter_verdicts import AdapterVerdicts
 from noctaya_gateway.services.examiner import Examiner
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
-from noctaya_gateway.variants.verdicts import AdapterVerdicts
 
 
 class ReplicaWatch:
