@@ -17,8 +17,8 @@ from noctaya_scenarios.going_bad import (
     SUSPEND_CORE,
     assert_replaced,
     await_answer_of,
-    faulty_llama_server,
     readme_service,
+    real_llama_server,
     real_vllm,
 )
 from noctaya_scenarios.lab import Lab
@@ -82,7 +82,8 @@ def test_llama_server_is_replaced_when_it_fails_or_hangs(lab: Lab, scene: Scene,
     create_llmgateway(scene)
     scene.create("spare", **service_spec(scene.runtime(), scaling={"min": 1}))
     endpoint = SHORT_STALL | {"fallback": "spare"}
-    scene.create(**service_spec(faulty_llama_server(scene, faults), scaling=AWAKE, endpoint=endpoint))
+    runtime = real_llama_server(scene, tmp_path, faults.environment())
+    scene.create(**service_spec(runtime, scaling=AWAKE, endpoint=endpoint))
     scene.await_members({"chat", "spare"})
     client = scene.await_reach(GATEWAY)
     await_answer_of(scene, client)
@@ -106,7 +107,7 @@ def test_llama_server_is_replaced_when_it_fails_or_hangs(lab: Lab, scene: Scene,
 @pytest.mark.usefixtures("mounted_programs")
 def test_a_llama_server_that_is_too_slow_for_its_clients_stays(scene: Scene, tmp_path: Path) -> None:
     faults = DecodeFaults(tmp_path)
-    runtime = faulty_llama_server(scene, faults)
+    runtime = real_llama_server(scene, tmp_path, faults.environment())
     client = scene.deploy(runtime=runtime, scaling=AWAKE, endpoint={"stallTimeout": "10m"})
     await_answer_of(scene, client)
     slow = scene.replica()

@@ -9,7 +9,6 @@ from typing import Final
 import noctaya_parts
 import yaml
 from noctaya_api import names
-from noctaya_engine_contract.decode_faults import DecodeFaults
 from noctaya_kit import Object
 from noctaya_small_models.random_checkpoint import write_random_checkpoint
 from noctaya_small_models.random_models import write_shallow_model
@@ -46,12 +45,12 @@ def readme_service(scene: Scene) -> Object:
     return service | {"runtime": {"name": name}, "model": prewarmed(scene, name)["model"]}
 
 
-def faulty_llama_server(scene: Scene, faults: DecodeFaults) -> str:
+def real_llama_server(scene: Scene, folder: Path, variables: dict[str, str]) -> str:
     """Apply a runtime of this machine's llama-server, with tiny weights."""
-    weights = faults.folder / "model.gguf"
+    weights = folder / "model.gguf"
     write_shallow_model(weights)
     arguments = ["--model", str(weights), "--alias", "chat", "--threads", "1"]
-    spec = _mounted("llama-server", faults.folder, arguments, faults.environment())
+    spec = _mounted("llama-server", folder, arguments, variables)
     return scene.runtime("llama", spec=spec | {"family": "llamacpp"})
 
 
