@@ -113,9 +113,11 @@ class Scene:
         self.service.start(Supervisor())
         await asyncio.sleep(1)
 
-    def ask(self, client="chat", path=CHAT, text="a"):
+    def ask(self, client="chat", path=CHAT, text="a", stream=False):
         caller = Caller(client, 0)
         body = b'{"model":"m","messages":[{"role":"user","content":"%b"}]}' % text.encode()
+        if stream:
+            body = b'{"stream":true,' + body[1:]
         headers = [(b"Host", b"h"), (b"User-Agent", client.encode()), (b"Content-Length", b"%d" % len(body))]
         dispatcher = self._gateway.dispatcher
         caller.exchange = dispatcher.open(

@@ -306,3 +306,14 @@ async def test_a_response_that_a_closed_replica_may_hold_is_not_called_missing(s
     caller = scene.ask(path="/v1/responses/resp_1/cancel")
     await asyncio.sleep(1)
     assert caller.status == 503
+
+
+@pytest.mark.parametrize(("stream", "found"), [(True, "failedBeside silence"), (False, "")])
+async def test_a_silent_stream_raises_a_suspicion_although_its_client_stays(scene, stream, found):
+    await scene.start(stall_timeout=600)
+    scene.engine.script = hangs
+    scene.ask(stream=stream)
+    assert await scene.after(230) == ""
+    assert not scene.engine.probes
+    assert await scene.after(75) == found
+    assert await scene.after(900) == found

@@ -223,8 +223,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     ObservationReason.REQUESTS_FAILING: Remedy(
         "The engine passes its health checks, but its last requests all ended with a server error.",
-        "Read `noctaya logs SERVICE`; often memory is short. Noctaya replaces the engine if it also fails a "
-        "test request alone. `noctaya stop SERVICE` replaces it in any case.",
+        "Read `noctaya logs SERVICE`; often memory is short. If Noctaya doesn't replace the engine, "
+        "`noctaya stop SERVICE` does.",
     ),
     ObservationReason.ENGINE_SILENT: Remedy(
         "The engine passes its health checks, but requests get no output. It may be very slow, or stuck.",

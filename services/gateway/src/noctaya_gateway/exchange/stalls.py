@@ -36,6 +36,8 @@ CHECK_SECONDS: Final = 10
 """A replica whose requests are all silent is asked this often whether it lives, and has as long to answer."""
 GONE_SECONDS: Final = 60
 """Silence after which a replica that has left its service, and answers no check, is given up."""
+SUSPECT_SECONDS: Final = 240
+"""Silence after which a stream counts as a wait in vain. Heartbeats keep its client from giving up."""
 
 _LOOK_SLACK: Final = 2
 """Requests that came within so many seconds of a stalled one end with it."""
@@ -105,6 +107,11 @@ class _Request:
         return True
 
     @property
+    def is_silent_stream(self) -> bool:
+        """Whether its response has begun, and has just been silent for another `SUSPECT_SECONDS`."""
+        return self.sent > 0 and self.silent > 0 and self.silent % SUSPECT_SECONDS == 0
+
+    @property
     def waits_for_client(self) -> bool:
         """Whether the client reads or sends too slowly for the engine to go on."""
         transaction = self.exchange.transaction
@@ -155,6 +162,8 @@ class _Replica:
                 self.service.room.end(work)  # the engine isn't working on it
             moved |= progressed or request.slow > 0
             request.silent = 0 if moved else request.silent + 1
+            if work is not None and request.is_silent_stream:
+                self.service.balancer.note_wait(self.address, work.began_at)
         if heard:
             self._note_output()
             self.silent = 0
