@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from noctaya_api.v1alpha1.llmservice_variants import Variant
-from noctaya_core.adapter_search import FailedStart, Search, after_failure, after_start, resumed
+from noctaya_core.adapter_search import MAX_FAILURES, FailedStart, Search, after_failure, after_start, resumed
 from noctaya_core.adapter_verdicts import ANSWERED, Verdict
 from noctaya_core.engine.adapters import AdapterSupport, AdapterVersion, EngineAdapters
 from noctaya_core.variants import AdapterResult, wanted_adapters
@@ -113,6 +113,23 @@ def test_a_coincidence_gets_another_try() -> None:
     model.now += timedelta(minutes=15)
     assert model.wake(lambda _: "") == 1
     assert not model.search.left_out
+
+
+@pytest.mark.parametrize("error", [CRASH, "failed to load lora adapter '/v0/a.gguf'"])
+def test_the_search_ends_if_each_crash_also_spoils_the_next_start(error: str) -> None:
+    model = Model([8], verdicts={"v0": ANSWERED})
+    had_adapter = [False]
+
+    def error_with(adapters: EngineAdapters) -> str:
+        had_adapter.append(bool(adapters.folders))
+        return error if any(had_adapter[-2:]) else ""
+
+    for _ in range(MAX_FAILURES + 2):
+        model.wake(error_with)
+        if model.search.faults:
+            break
+    assert model.wake(error_with) == 1
+    assert model.search.faults.keys() == {"v0"}
 
 
 def test_repairs_and_rollbacks_keep_their_failures() -> None:

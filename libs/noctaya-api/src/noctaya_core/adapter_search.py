@@ -238,5 +238,9 @@ def _second_half(suspects: Sequence[AdapterVersion], support: AdapterSupport) ->
 def _with_doubted_faults(search: Search) -> Search:
     """Take back the blame that isn't sure, since the engine fails without those versions too."""
     sure = {folder: fault for folder, fault in search.faults.items() if fault.retry_at is None}
+    if sure != search.faults:
+        if search.failures >= MAX_FAILURES:
+            return search  # each crash may also spoil the start after it
+        search = replace(search, failures=search.failures + 1)
     waiting = tuple(sorted(search.left_out - sure.keys()))
     return replace(search, faults=sure, waiting=waiting, resume_at=None, starts_without=False)
