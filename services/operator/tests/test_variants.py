@@ -17,8 +17,10 @@ from noctaya_operator.kube.resources import CONFIGMAPS, DEPLOYMENTS, JOBS, NETWO
 from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Presence, Task, decode_record
 from noctaya_operator.render import shards
 from samples import IMAGES
+from test_bad_engines import gateways
 from test_variant_stories import DEEP, LAW, SQL, assert_answers, edit, serving, sleep, states, variants
 from world import Node, World, simulated
+from world.programs.gateway import gateway_in
 
 NOW = datetime(2027, 1, 1, tzinfo=UTC)
 EMPTY = Base(family=Family.VLLM, model_name="org/model", cache="chat-cache")
@@ -225,7 +227,7 @@ async def test_a_version_that_needs_a_flag_answers_once_the_engine_has_it() -> N
         assert (status["state"], status["message"]) == ("Ready", traits.caveat)
 
 
-@pytest.mark.parametrize(("release", "is_told"), [("0.11.0", False), ("0.12.0", True)])
+@pytest.mark.parametrize(("release", "is_told"), [("0.11.0", False), ("stable", False), ("0.12.0", True)])
 @simulated
 async def test_end_tokens_go_to_a_gateway_that_can_read_them(release: str, is_told: bool) -> None:
     images = replace(IMAGES, gateway=f"example.com/gateway:{release}")
@@ -234,6 +236,9 @@ async def test_end_tokens_go_to_a_gateway_that_can_read_them(release: str, is_to
         adapter = replace(SQL, traits=AdapterTraits(end_tokens=(7,)).text())
         world.outside.adapters[SQL.source] = [adapter]
         await world.create(variants=variants(sql=adapter))
+        await world.settle(60)
+        gateway_in(gateways(world)[0]).is_older = release == "stable"
+        await world.ask()
         await world.settle(60)
         pods = [world.the(PODS, name) for name in world.names_of(PODS)]
         tables = [annotations_of(pod).get(names.ANNOTATION_VARIANTS) for pod in pods]

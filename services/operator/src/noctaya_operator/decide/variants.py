@@ -75,6 +75,9 @@ def decide_variants(
 
 def _gateways_read_end_tokens(facts: FrontendFacts) -> bool:
     """A gateway of 0.11 would refuse the whole table for them."""
+    # An image's digest names no release, but the reports of 0.11 lack this field.
+    if not all(report.can_examine for report in facts.gateway_health or ()):
+        return False
     pods = (*facts.gateway_pods, *facts.membership.pods)
     images = [container_of(pod, names.CONTAINER_GATEWAY).get("image") or "" for pod in pods]
     return not any(map(_WITHOUT_END_TOKENS.search, (facts.plan.defaults.images.gateway, *images)))
