@@ -162,6 +162,7 @@ def make_gpt2() -> None:
     tokenizer = tokenizer_of("llama")
     tokens = {"bos_token_id": tokenizer.bos_token_id, "eos_token_id": tokenizer.eos_token_id}
     config = transformers.GPT2Config(vocab_size=len(tokenizer), n_embd=128, n_layer=2, n_head=2, **tokens)
+    config.activation_function = "gelu"  # vLLM for CPUs has no kernel for GPT-2's own
     save("gpt2", transformers.GPT2LMHeadModel(config).eval(), tokenizer)
     save("for-gpt2", tuned(load("gpt2"), task_type="CAUSAL_LM"), tokenizer)
 
