@@ -46,6 +46,6 @@ def test_the_words_of_the_alpha_are_kept() -> None:
 
 def test_observations_that_need_somebody_to_act_are_hard() -> None:
     soft = {"SchedulingDelayed", "ModelLoading", "Starting", "Activating"}
-    soft |= {"WaitingForNode", "WaitingForAdmission"}
+    soft |= {"WaitingForNode", "WaitingForAdmission", "SlowLoad"}
     assert {str(reason) for reason in ObservationReason if not reason.hard} == soft
     assert ObservationReason.PROGRESS_DEADLINE_EXCEEDED.hard
