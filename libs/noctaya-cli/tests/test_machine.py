@@ -139,6 +139,7 @@ def test_a_document_has_the_settings_of_its_service(tmp_path: Path) -> None:
         "hosts": ["tiny.localhost"],
         "catchAll": True,
         "prewarmingFile": str(tmp_path / "tiny.notice"),
+        "runningReplicasFile": str(tmp_path / "tiny.running"),
         "stopFile": str(tmp_path / "tiny.stop"),
         "listenAddr": "[::1]:8081",
         "backendUrl": "http://localhost",
