@@ -88,3 +88,35 @@ async def test_without_traffic_the_test_scales_and_a_rollout_keeps_a_replica() -
         await world.change_runtime(container={"image": NEW})
         await world.until(lambda: OLD not in world.ready())
         assert world.ready() == [NEW]
+
+
+@simulated
+async def test_a_cordon_or_a_training_job_keeps_a_model_from_its_disk() -> None:
+    async with World([Node("gpu-1"), Node("gpu-2")]) as world:
+        await world.create()
+        home = (await world.ask()).pod.node.name
+        assert world.claims() == {"chat-cache": home}
+        running = world.ask(seconds=20)
+        await world.settle(5)
+        world.occupy(home)
+        world.drain(home)
+        assert (await running).ok
+        assert not (await world.ask(patience=120)).ok
+        assert "1 node(s) were unschedulable" in str(world.replicas()[0].stored["status"])
+        world.uncordon(home)
+        assert not (await world.ask(patience=120)).ok
+        world.vacate()
+        assert (await world.ask()).ok
+
+
+@simulated
+async def test_a_zonal_disk_ties_a_model_to_the_zone_of_its_first_pod() -> None:
+    async with World([], storage="zonal", rentable=2, zones=("a", "b")) as world:
+        world.sell_out("a")
+        await world.create()
+        assert (await world.ask()).ok
+        assert world.claims() == {"chat-cache": "b"}
+        await world.settle(3600)
+        world.sell_out("b")
+        assert not (await world.ask(patience=300)).ok
+        assert list(world.state.nodes) == ["system"]

@@ -60,6 +60,8 @@ class Disk:
     """By their paths, which begin with a slash."""
     node: str = ""
     """The node that it is built into; empty for a network disk."""
+    zone: str = ""
+    """The only zone whose nodes can attach it; empty for any."""
     is_exclusive: bool = False
     """Whether it attaches to one node at a time."""
 

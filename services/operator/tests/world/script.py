@@ -12,7 +12,7 @@ from typing import Any
 from cluster import NAMESPACE
 from noctaya_api import names
 from noctaya_operator.kinds import QUEUES
-from noctaya_operator.kube.objects import Key, Object
+from noctaya_operator.kube.objects import Key, Object, key_of, labels_of, owner_reference
 from noctaya_operator.kube.resources import CONFIGMAPS, PVCS, RESOURCE_QUOTAS, SECRETS
 from samples import ALL_TEMPLATES, raw_service
 from shared import raw_gateway
@@ -20,7 +20,8 @@ from shared import raw_gateway
 from world.damage import Cache
 from world.files import File
 from world.keda import set_replicas
-from world.kubernetes.state import GPU, Pod
+from world.kubernetes.admission import create_pod
+from world.kubernetes.state import GPU, HOSTNAME, Node, Pod
 from world.kubernetes.storage import disk_of, provision
 from world.machine import monotonic
 from world.outside import Adapter
@@ -28,6 +29,8 @@ from world.programs.client import Answer
 from world.wiring import WiredCluster
 
 CHAT = "/v1/chat/completions"
+_TRAINING = "training"
+"""The namespace of other people's Pods."""
 
 
 class World(WiredCluster):
@@ -81,6 +84,48 @@ class World(WiredCluster):
         for folder, source in folders.items():
             weights = self.outside.sources[source]
             self.files(name).update({f"/{folder}/{file}": File(source, weights) for file in weights.files})
+
+    def add_node(self, node: Node) -> None:
+        self.kubernetes.nodes.add(node)
+
+    def cordon(self, node: str) -> None:
+        self.kubernetes.nodes.set_cordon(self.state.nodes[node], cordoned=True)
+
+    def uncordon(self, node: str) -> None:
+        self.kubernetes.nodes.set_cordon(self.state.nodes[node], cordoned=False)
+
+    def drain(self, node: str) -> None:
+        """Cordon a node and evict its Pods, which get their grace periods."""
+        self.cordon(node)
+        for pod in list(self.state.pods.values()):
+            if pod.node is self.state.nodes[node]:
+                self.state.set_condition(pod, "DisruptionTarget", True, reason="EvictionByEvictionAPI")
+                self.state.delete_pod(pod)
+
+    # Other people
+
+    def occupy(self, node: str) -> None:
+        """Start a training job that takes all GPUs of a node, as soon as they are free."""
+        limits = {GPU: str(self.state.nodes[node].gpus)}
+        container = {"name": "trainer", "image": "example.com/engine:1", "resources": {"limits": limits}}
+        spec = {
+            "containers": [container],
+            "nodeSelector": {HOSTNAME: node},
+            "restartPolicy": "Always",
+            "schedulerName": "default-scheduler",
+        }
+        owner = self.state.put(CONFIGMAPS, {"name": "trainer", "namespace": _TRAINING})
+        template = {"metadata": {"labels": {}}, "spec": spec}
+        create_pod(self.state, template, owner=owner, reference=owner_reference(owner))
+
+    def vacate(self) -> None:
+        """End all training jobs."""
+        self.state.remove(CONFIGMAPS, Key(_TRAINING, "trainer"))
+
+    def sell_out(self, *zones: str) -> None:
+        """From now on, the autoscaler gets no node in exactly these zones."""
+        self.kubernetes.nodes.sold_out = set(zones)
+        self.state.stale.set()
 
     # Clients
 
@@ -187,6 +232,15 @@ class World(WiredCluster):
 
     def variants(self, name: str = "chat") -> dict[str, Object]:
         return {each["name"]: each for each in self.status(name).get("variants", ())}
+
+    def claims(self, name: str = "chat") -> dict[str, str]:
+        """The PVCs of a service, each with the node or the zone that it is tied to, if any."""
+        places = {}
+        for claim in self.state.store.all(PVCS, NAMESPACE):
+            if labels_of(claim).get(names.LABEL_LLMSERVICE) == name:
+                disk = disk_of(self.state, key_of(claim))
+                places[key_of(claim).name] = (disk.node or disk.zone) if disk else ""
+        return places
 
     def files(self, claim: str = "chat-cache") -> dict[str, File]:
         """The files on the disk of a PVC. A test may change them."""

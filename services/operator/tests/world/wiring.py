@@ -47,8 +47,9 @@ class WiredCluster(Cluster):
     Args:
         nodes: by default `gpu-1`, with one GPU. There is always a small node `system` for the gateways.
         add_ons: any of `hami`, `kueue` and `volcano`.
-        storage: the default StorageClass: `local`, `network` or `shared`.
+        storage: the default StorageClass: `local`, `network`, `zonal` or `shared`.
         rentable: the most GPU nodes that an autoscaler adds.
+        zones: where it adds them. It takes the first zone that suits a Pod, and `system` is in the first.
         traffic: if false, gateways only turn ready and there is no KEDA, so the test sets the replicas.
         busy: the operator comes to each pass a few seconds late, which saves about half of them.
         exact: no poll is skipped, which costs much more CPU time.
@@ -63,6 +64,7 @@ class WiredCluster(Cluster):
         add_ons: Sequence[str] = (),
         storage: str = "local",
         rentable: int = 0,
+        zones: Sequence[str] = ("",),
         traffic: bool = True,
         busy: bool = False,
         exact: bool = False,
@@ -76,7 +78,9 @@ class WiredCluster(Cluster):
         self.state = State(self.server, self.outside)
         self.state.add_ons.update(add_ons)
         self.clock = Clock(exact=exact)
-        self.kubernetes = ControlPlane(self.state, self._run_container, storage=storage, rentable=rentable)
+        self.kubernetes = ControlPlane(
+            self.state, self._run_container, storage=storage, rentable=rentable, zones=zones
+        )
         self.keda = KedaOperator(self.state, self.kubernetes.network)
         self.keda.is_running = traffic
         self.kubernetes.followers += [self.keda.sync, self.clock.stir]
@@ -92,7 +96,8 @@ class WiredCluster(Cluster):
         self._traffic = traffic
         self._busy = busy
         self._patches = ExitStack()
-        for node in [*([Node("gpu-1")] if nodes is None else nodes), Node("system", gpus=0, memory="8Gi")]:
+        system = Node("system", gpus=0, memory="8Gi", zone=zones[0] or (nodes[0].zone if nodes else ""))
+        for node in [*([Node("gpu-1")] if nodes is None else nodes), system]:
             self.kubernetes.nodes.add(node, age=DAY)
 
     async def __aenter__(self) -> Self:

@@ -62,6 +62,12 @@ class TurnOrders:
     """Changes when the notice to its gateways must be renewed."""
     warm_limit: str = ""
     """With `keepWarm`: why the service can't yield to other workloads; empty if it can."""
+    claim: str = ""
+    """The copy of its cache to mount, because its Pod has or gets room there; empty for no change."""
+    free_nodes: tuple[str, ...] = ()
+    """While no copy has free room for its Pod: the running nodes that have."""
+    shut_out: bool = False
+    """Whether no copy has room for its Pod that is free, or that a turn can free."""
     stop: StopStatus | None = None
     """The last stop request, which the pass adds. While it goes on, `turn` is one without a taker."""
     requeue_after: float | None = None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import aclosing
 
 from fake_apiserver.protocol import Asked, Target
@@ -31,8 +31,10 @@ _STATUS_IS_UNREAD = {"LLMService", "LLMGateway", "InferenceRuntime", "ScaledObje
 
 
 class ControlPlane:
-    def __init__(self, state: State, program: Program, *, storage: str, rentable: int) -> None:
-        self.nodes = Nodes(state, rentable=rentable)
+    def __init__(
+        self, state: State, program: Program, *, storage: str, rentable: int, zones: Sequence[str]
+    ) -> None:
+        self.nodes = Nodes(state, rentable=rentable, zones=zones)
         self.network = Network(state)
         self.followers: list[Callable[[], None]] = []
         """Called after each round of the controllers."""

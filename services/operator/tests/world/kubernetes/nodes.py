@@ -1,12 +1,14 @@
-"""The node controller, and a Cluster Autoscaler with one pool of GPU nodes."""
+"""The node controller, and a Cluster Autoscaler with a pool of GPU nodes in each zone."""
 
 from __future__ import annotations
+
+from collections.abc import Sequence
 
 from noctaya_operator.kube.objects import Key
 from noctaya_operator.kube.resources import NODES
 
 from world.kubernetes.scheduler import CARD_MIB, HAMI_SLOTS, allocatable, objections_of, toleration_of
-from world.kubernetes.state import GPU, Node, Pod, State, new_condition
+from world.kubernetes.state import CORDON, GPU, Node, Pod, State, new_condition
 from world.machine import monotonic, timestamp
 
 NOTICED_AFTER = 40
@@ -20,7 +22,10 @@ _UNREACHABLE = [
 class Nodes:
     """`rentable` is the most nodes that the autoscaler adds; 0 for a cluster without one."""
 
-    def __init__(self, state: State, *, rentable: int) -> None:
+    def __init__(self, state: State, *, rentable: int, zones: Sequence[str]) -> None:
+        self.sold_out: set[str] = set()
+        """The zones in which the cloud has no further GPU node."""
+        self._zones = zones
         self._state = state
         self._rentable = rentable
         self._silent_since: dict[Node, float] = {}
@@ -41,6 +46,12 @@ class Nodes:
         for pod in [pod for pod in state.pods.values() if pod.node is node]:
             pod.ended_at = pod.ended_at or monotonic()
             state.delete_pod(pod)
+
+    def set_cordon(self, node: Node, *, cordoned: bool) -> None:
+        node.taints = [taint for taint in node.taints if taint != CORDON]
+        if cordoned:
+            node.taints.append(CORDON)
+        self._publish(node)
 
     def sync(self) -> None:
         for node in self._state.nodes.values():
@@ -75,7 +86,8 @@ class Nodes:
         metadata |= {"name": node.name, "labels": node.labels}
         added = {"timeAdded": ready["lastTransitionTime"]}
         taints = [taint | added if taint in _UNREACHABLE else taint for taint in node.taints]
-        state.put(NODES, metadata, spec={"taints": taints}, status=status)
+        cordon = {"unschedulable": True} if CORDON in taints else {}
+        state.put(NODES, metadata, spec={"taints": taints} | cordon, status=status)
 
     def autoscale(self, unplaced: list[Pod]) -> None:
         if not self._rentable:
@@ -94,14 +106,14 @@ class Nodes:
 
     def _rent_for(self, unplaced: list[Pod]) -> None:
         state = self._state
-        coming = len(self._booting)
+        coming = list(self._booting)
         for pod in unplaced:
-            taint = {"key": GPU, "value": "present", "effect": "NoSchedule"}
-            node = Node(f"rented-{next(state.numbers)}", labels={"pool": "gpu"}, taints=[taint])
-            objections = objections_of(state, pod, node)
-            if coming and not objections:
-                coming -= 1
+            name = f"rented-{next(state.numbers)}"
+            if suitable := [node for node in coming if not objections_of(state, pod, node)]:
+                coming.remove(suitable[0])
                 continue
+            offers = [self._offer(pod, name, zone) for zone in self._zones]
+            node, objections = min(offers, key=lambda offer: len(offer[1]))
             size = len(self._rented) + len(self._booting)
             if size >= self._rentable:
                 objections = ["max node group size reached"]
@@ -112,3 +124,11 @@ class Nodes:
                 self._booting[node] = monotonic()
                 note = f"pod triggered scale-up: [{{gpu {size}->{size + 1} (max: {self._rentable})}}]"
                 state.event(pod.stored, "TriggeredScaleUp", note, kind="Normal")
+
+    def _offer(self, pod: Pod, name: str, zone: str) -> tuple[Node, list[str]]:
+        """A new node in a zone, and why it wouldn't help a Pod."""
+        taint = {"key": GPU, "value": "present", "effect": "NoSchedule"}
+        node = Node(name, labels={"pool": "gpu"}, taints=[taint], zone=zone)
+        if zone in self.sold_out:
+            return node, ["in backoff after failed scale-up"]
+        return node, objections_of(self._state, pod, node)

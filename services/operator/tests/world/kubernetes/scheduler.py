@@ -10,7 +10,7 @@ from noctaya_operator.kube.resources import PODS, PVCS
 
 from world.kubernetes.admission import GPU_MEMORY, HAMI_SCHEDULER
 from world.kubernetes.queues import passes_kueue, passes_volcano, set_pod_group
-from world.kubernetes.state import GPU, Node, Pod, State, amount, selects, with_condition
+from world.kubernetes.state import CORDON, GPU, Node, Pod, State, amount, selects, with_condition
 from world.kubernetes.storage import claims_of, disk_of, provision, provisioning_trouble
 from world.machine import monotonic
 
@@ -55,6 +55,8 @@ def allocatable(state: State, node: Node) -> dict[str, str]:
 
 def objections_of(state: State, pod: Pod, node: Node) -> list[str]:
     """Say why a node does not take a Pod. The first filter that fails has the word."""
+    if CORDON in node.taints and toleration_of(pod, CORDON) is None:
+        return ["node(s) were unschedulable"]
     for taint in node.taints:
         if toleration_of(pod, taint) is None:
             return [f"node(s) had untolerated taint {{{taint['key']}: {taint.get('value', '')}}}"]
@@ -69,7 +71,7 @@ def objections_of(state: State, pod: Pod, node: Node) -> list[str]:
     if lacking := list(_lacking(state, pod, node)):
         return lacking
     disks = filter(None, (disk_of(state, key) for key in claims_of(pod).values()))
-    if any(disk.node not in {"", node.name} for disk in disks):
+    if any(disk.node not in {"", node.name} or disk.zone not in {"", node.zone} for disk in disks):
         return ["node(s) had volume node affinity conflict"]
     if not all(
         _has_company(state, pod, node, term) for term in _affinity(pod, "podAffinity").get(_REQUIRED, ())

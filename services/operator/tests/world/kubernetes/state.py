@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 
 GPU = "nvidia.com/gpu"
 HOSTNAME = "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
+CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
 
 
 @dataclass(eq=False)
@@ -37,6 +39,7 @@ class Node:
     resource: str = GPU
     labels: dict[str, str] = field(default_factory=dict)
     taints: list[Object] = field(default_factory=list)
+    zone: str = ""
     is_up: bool = True
     is_preferred: bool = False
     """Whether the scheduler fills it before emptier nodes."""
@@ -60,6 +63,8 @@ class Node:
     def __post_init__(self) -> None:
         card = {"nvidia.com/gpu.present": "true"} if self.gpus else {}
         self.labels = self.labels | card | {HOSTNAME: self.name, "kubernetes.io/os": "linux"}
+        if self.zone:
+            self.labels[ZONE] = self.zone
 
 
 @dataclass(eq=False)

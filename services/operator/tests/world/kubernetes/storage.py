@@ -10,11 +10,12 @@ from noctaya_operator.kube.resources import CONFIGMAPS, PERSISTENT_VOLUMES, PVCS
 
 from world.files import Disk
 from world.kubernetes.garbage import release
-from world.kubernetes.state import HOSTNAME, Pod, State, amount
+from world.kubernetes.state import HOSTNAME, ZONE, Pod, State, amount
 
 CLASSES = {
     "local": "topolvm.io",  # a disk in one node
     "network": "ebs.csi.aws.com",  # attaches to any node, but to one at a time
+    "zonal": "ebs.csi.aws.com",  # the same, within the zone of its first Pod
     "shared": "nfs.csi.k8s.io",
 }
 _DEFAULT = "storageclass.kubernetes.io/is-default-class"
@@ -72,16 +73,24 @@ def provision(state: State, key: Key, node: str) -> None:
     kind = claim["spec"]["storageClassName"]
     name = f"pvc-{claim['metadata']['uid']}"
     offer = {"capacity": claim["spec"]["resources"]["requests"], "accessModes": claim["spec"]["accessModes"]}
-    disk = state.disks[name] = Disk(amount(offer["capacity"]["storage"]), is_exclusive=kind == "network")
+    disk = Disk(amount(offer["capacity"]["storage"]), is_exclusive=kind in {"network", "zonal"})
+    state.disks[name] = disk
     spec = offer | {"storageClassName": kind, "csi": {"driver": CLASSES[kind]}}
     if kind == "local":
         disk.node = node
-        term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [node]}]}
-        spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
+        spec["nodeAffinity"] = _only_at(HOSTNAME, node)
+    elif kind == "zonal":
+        disk.zone = state.nodes[node].zone
+        spec["nodeAffinity"] = _only_at(ZONE, disk.zone)
     state.put(PERSISTENT_VOLUMES, {"name": name}, spec=spec)
     selected = {"volume.kubernetes.io/selected-node": node} if node else {}
     metadata = {"annotations": claim["metadata"].get("annotations", {}) | selected}
     state.update(PVCS, key, metadata=metadata, spec={"volumeName": name}, status=offer | {"phase": "Bound"})
+
+
+def _only_at(label: str, value: str) -> Object:
+    term = {"matchExpressions": [{"key": label, "operator": "In", "values": [value]}]}
+    return {"required": {"nodeSelectorTerms": [term]}}
 
 
 def claims_of(pod: Pod) -> dict[str, Key]:
