@@ -85,6 +85,14 @@ spec:
                       compile, for the next start. On a prewarmed SharedPVC, the service gets a directory
                       of its own for all compiled code.
                     type: boolean
+                  maxCopies:
+                    description: On how many nodes, or in how many zones, a prewarmed NodeLocalPVC may
+                      exist, so that the model can start where an accelerator is free. Each copy is a
+                      claim. 1 if absent.
+                    format: int32
+                    maximum: 8
+                    minimum: 1
+                    type: integer
                   prewarm:
                     description: Download the weights before the first start, without an accelerator.
                       Off by default; always on for oci://, s3:// and PerReplica.
@@ -142,6 +150,9 @@ spec:
                     && self.retain))'
                 - message: prewarmTimeout must be a duration greater than zero, such as 2h
                   rule: '!has(self.prewarmTimeout) || duration(self.prewarmTimeout) > duration(''0s'')'
+                - message: maxCopies above 1 needs the strategy NodeLocalPVC
+                  rule: '!has(self.maxCopies) || self.maxCopies == 1 || !has(self.strategy) || self.strategy
+                    == ''NodeLocalPVC'''
               commonMetadata:
                 description: Labels and annotations for the objects and Pods that are made for the service.
                 properties:
@@ -985,6 +996,12 @@ spec:
             - model
             - runtime
             type: object
+            x-kubernetes-validations:
+            - message: 'cache.maxCopies above 1 needs weights that Noctaya downloads: cache.prewarm, and
+                a uri other than pvc://'
+              rule: '!has(self.cache) || !has(self.cache.maxCopies) || self.cache.maxCopies == 1 || !has(self.model.source)
+                || self.model.source.uri.matches(''(?i)^(oci|s3)://'') || (has(self.cache.prewarm) &&
+                self.cache.prewarm && !self.model.source.uri.matches(''(?i)^pvc://''))'
           status:
             default:
               observedGeneration: 0
@@ -1030,6 +1047,53 @@ spec:
                     type: object
                 required:
                 - secretRef
+                type: object
+              cache:
+                description: Where the weights of a NodeLocalPVC are.
+                properties:
+                  copies:
+                    description: The service's claims, beginning with SERVICE-cache.
+                    items:
+                      description: One claim with the weights.
+                      properties:
+                        claim:
+                          description: Name of the PersistentVolumeClaim.
+                          type: string
+                        lastUsed:
+                          description: When another claim took its place.
+                          format: date-time
+                          type: string
+                        message:
+                          description: Why it is not complete.
+                          type: string
+                        mounted:
+                          description: True for the claim that replicas mount.
+                          type: boolean
+                        node:
+                          description: The node for which its volume was made. Absent if zone is present.
+                          type: string
+                        state:
+                          description: 'Complete: it has the weights and adapters that serve. Filling:
+                            a Job brings them. Incomplete: it is filled when it is needed. Failed: its
+                            last Job has failed.'
+                          enum:
+                          - Complete
+                          - Filling
+                          - Incomplete
+                          - Failed
+                          type: string
+                        zone:
+                          description: 'With cache.maxCopies: the zone, if any node there can mount the
+                            volume.'
+                          type: string
+                      required:
+                      - claim
+                      - state
+                      type: object
+                    type: array
+                    x-kubernetes-list-type: atomic
+                required:
+                - copies
                 type: object
               conditions:
                 description: Ready, Degraded, AutoscalingReady and Protected; also Kept while the keep

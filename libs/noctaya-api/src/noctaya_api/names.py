@@ -355,6 +355,17 @@ def cache_claim_name(service: str) -> str:
     return f"{service}-cache"
 
 
+def copy_claim_name(service: str, number: int) -> str:
+    """Name of the claim of one copy of the cache. The first copy has the number 1."""
+    first = cache_claim_name(service)
+    return first if number == 1 else f"{first}-{number}"
+
+
+def copy_job_name(service: str) -> str:
+    """Name of the Job that fills a copy of the cache."""
+    return f"{service}-copy"
+
+
 def prewarm_job_name(service: str) -> str:
     """Name of the one-time download Job."""
     return f"{service}-prewarm"

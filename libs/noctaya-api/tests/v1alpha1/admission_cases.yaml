@@ -182,6 +182,14 @@ LLMService:
   - {name: an existing claim with a class, set: {spec.cache: {strategy: SharedPVC, claimName: models, storageClassName: fast}}, accepted: false, at: spec.cache}
   - {name: an existing claim that is retained, set: {spec.cache: {strategy: SharedPVC, claimName: models, retain: true}}, accepted: false, at: spec.cache}
   - {name: a claim whose name is none, set: {spec.cache: {strategy: SharedPVC, claimName: Models}}, accepted: false, at: spec.cache.claimName}
+  - {name: copies, set: {spec.cache: {maxCopies: 8, prewarm: true}}, accepted: true}
+  - {name: no copy, set: {spec.cache: {maxCopies: 0, prewarm: true}}, accepted: false, at: spec.cache.maxCopies}
+  - {name: too many copies, set: {spec.cache: {maxCopies: 9, prewarm: true}}, accepted: false, at: spec.cache.maxCopies}
+  - {name: one copy of a directory, set: {spec.cache: {maxCopies: 1, strategy: HostPath}}, accepted: true}
+  - {name: copies of a directory, set: {spec.cache: {maxCopies: 2, prewarm: true, strategy: HostPath}}, accepted: false, at: spec.cache}
+  - {name: copies without a download, set: {spec.cache: {maxCopies: 2}}, accepted: false, at: spec}
+  - {name: copies of a bucket, set: {spec.cache: {maxCopies: 2}, spec.model.source.uri: "s3://models/a"}, accepted: true}
+  - {name: copies of the user's claim, set: {spec.cache: {maxCopies: 2, prewarm: true}, spec.model.source.uri: "pvc://models/a"}, accepted: false, at: spec}
   - {name: prewarmTimeout, set: {spec.cache: {prewarmTimeout: 90m}}, accepted: true}
   - {name: prewarmTimeout of zero, set: {spec.cache: {prewarmTimeout: 0s}}, accepted: false, at: spec.cache}
   - {name: prewarmTimeout that is no duration, set: {spec.cache: {prewarmTimeout: soon}}, accepted: false, at: spec.cache}

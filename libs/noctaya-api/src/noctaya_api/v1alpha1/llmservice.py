@@ -126,8 +126,27 @@ class Resources(KubeModel):
     memory: Quantity | None = Field(default=None, description="Memory per replica, request and limit.")
 
 
+def _can_have_its_copies(spec: LLMServiceSpec) -> bool:
+    if spec.cache.copy_limit == 1 or spec.model.source is None:
+        return True
+    uri = spec.model.source.uri.lower()
+    return uri.startswith(("oci://", "s3://")) or (spec.cache.prewarm and not uri.startswith("pvc://"))
+
+
 class LLMServiceSpec(KubeModel):
     """What the user asks for."""
+
+    rules: ClassVar = (
+        Rule(
+            cel="!has(self.cache) || !has(self.cache.maxCopies) || self.cache.maxCopies == 1 || "
+            "!has(self.model.source) || self.model.source.uri.matches('(?i)^(oci|s3)://') || "
+            "(has(self.cache.prewarm) && self.cache.prewarm && "
+            "!self.model.source.uri.matches('(?i)^pvc://'))",
+            holds=_can_have_its_copies,
+            message="cache.maxCopies above 1 needs weights that Noctaya downloads: cache.prewarm, and a uri "
+            "other than pvc://",
+        ),
+    )
 
     model: Model = Field(description="The model to serve.")
     variants: Variants = Field(

@@ -12,7 +12,8 @@ from noctaya_api import aliases
 from noctaya_api.model_source import FileFilter, ModelSource, parse_model_source
 from noctaya_api.v1alpha1.base import KubeModel, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference
-from noctaya_api.v1alpha1.scalars import Bool, GoDuration, NonEmpty, Quantity
+from noctaya_api.v1alpha1.llmservice_copies import MAX_COPIES
+from noctaya_api.v1alpha1.scalars import Bool, GoDuration, Int32, NonEmpty, Quantity
 from noctaya_api.v1alpha1.task import Task
 
 _HUB_OR_BUCKET: Final = "(?i)^(hf|huggingface|modelscope|s3)://"
@@ -193,6 +194,12 @@ class Cache(KubeModel):
             holds=lambda cache: cache.prewarm_timeout is None or cache.prewarm_timeout.nanoseconds > 0,
             message="prewarmTimeout must be a duration greater than zero, such as 2h",
         ),
+        Rule(
+            cel="!has(self.maxCopies) || self.maxCopies == 1 || !has(self.strategy) || "
+            "self.strategy == 'NodeLocalPVC'",
+            holds=lambda cache: cache.copy_limit == 1 or cache.strategy is CacheStrategy.NODE_LOCAL_PVC,
+            message="maxCopies above 1 needs the strategy NodeLocalPVC",
+        ),
     )
 
     strategy: CacheStrategy = Field(
@@ -256,3 +263,13 @@ class Cache(KubeModel):
         exclude_if=lambda value: not value,
         description="Keep the claim and its weights when the service is deleted. Off by default.",
     )
+    max_copies: Annotated[Int32, Field(ge=1, le=MAX_COPIES)] | None = Field(
+        default=None,
+        description="On how many nodes, or in how many zones, a prewarmed NodeLocalPVC may exist, so that "
+        "the model can start where an accelerator is free. Each copy is a claim. 1 if absent.",
+    )
+
+    @property
+    def copy_limit(self) -> int:
+        """How many claims the service may have."""
+        return self.max_copies or 1

@@ -12,6 +12,7 @@ from noctaya_api.keep import KeepState
 from noctaya_api.names import ACTIVATION_ID
 from noctaya_api.v1alpha1._engine_failure import EngineFailure as EngineFailure  # noqa: PLC0414
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel
+from noctaya_api.v1alpha1.llmservice_copies import CacheStatus
 from noctaya_api.v1alpha1.llmservice_repair import RepairStatus
 from noctaya_api.v1alpha1.llmservice_scaling import Authentication
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
@@ -358,6 +359,7 @@ class LLMServiceStatus(KubeModel):
     )
     model: ModelStatus | None = Field(default=None, description="The resolved version of the weights.")
     prewarm: PrewarmStatus | None = Field(default=None, description="Download progress.")
+    cache: CacheStatus | None = Field(default=None, description="Where the weights of a NodeLocalPVC are.")
     variants: list[VariantStatus] = Field(
         default_factory=list,
         exclude_if=lambda value: not value,
