@@ -29,7 +29,8 @@ from noctaya_operator.decide.turns.contenders import (
     confirmed_warm_at,
     contender_of,
 )
-from noctaya_operator.facts.contenders import Observed, awaits_node
+from noctaya_operator.decide.turns.copies import CopyChooser
+from noctaya_operator.facts.contenders import Observed, awaits_node, complete_copies
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.backoff import wait_at_most
 from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of, key_of
@@ -214,7 +215,8 @@ class Referee:
         takers = {turn.taker for turn in self._history.turns.values() if turn.drain}
         waiting = [*unplaced.values(), *self._warm.select(unplaced, takers, self.now())]
         busy, polled = clock() - began, self._warm.in_the_way
-        room = await self.room.read(waiting, [pod for pods in placed.values() for pod in pods])
+        replicas = [pod for pods in placed.values() for pod in pods]
+        room = await self.room.read(waiting, replicas, contenders.copies(unplaced))
         began = clock()
         others = self._warm.examine(room, unplaced, self.now().timestamp())
         busy += clock() - began
@@ -237,7 +239,7 @@ class Referee:
         takes_warm = bool(self._warm.in_the_way) or any(turn.drain for turn in warm_turns)
         # Trials of two runtimes would take the accelerator from each other, and neither would finish.
         trial_runs = any(each.policy.on_trial and each.live for each in observed.values())
-        facts = (
+        facts = [
             contender_of(
                 each,
                 room,
@@ -246,9 +248,10 @@ class Referee:
                 takes_warm=takes_warm and not (trial_runs and each.policy.on_trial),
             )
             for key, each in observed.items()
-        )
+        ]
         decision = self._history.decide([*facts, *others], time, room.capacity)
-        self._publish(self._orders_of(decision, observed, room, time))
+        copies = CopyChooser(room, facts, decision)
+        self._publish(self._orders_of(decision, observed, room, copies, time))
         self._report_warm_limit()
         self._engaged = bool(unplaced or others or decision.turns)
         self._poll_for(decision, unplaced, services if unplaced else ())
@@ -263,7 +266,12 @@ class Referee:
         return busy + clock() - began
 
     def _orders_of(
-        self, decision: Decision, observed: Mapping[Key, Observed], room: ClusterRoom, now: float
+        self,
+        decision: Decision,
+        observed: Mapping[Key, Observed],
+        room: ClusterRoom,
+        copies: CopyChooser,
+        now: float,
     ) -> dict[Key, TurnOrders]:
         blockers = {
             name for wait in decision.waits if wait.obstacle is Obstacle.PROTECTED for name in wait.blockers
@@ -275,6 +283,9 @@ class Referee:
             draining = turn is not None and turn.drain and turn.stopped_at is None
             pod, since = each.unplaced, wait.since if wait else turn.since if turn and turn.drain else now
             deferred = pod is not None and (each.name in decision.deferred or _awaits_quota(pod, wait))
+            choice = copies.choose(each, wait)
+            if choice.claim:
+                self._contenders.keep_place(key, choice.claim)
             orders[key] = TurnOrders(
                 turn=turn,
                 wait=wait,
@@ -285,6 +296,9 @@ class Referee:
                 deferred_at=self._contenders.defer(key, pod) if pod is not None and deferred else None,
                 watched=each.requests.incomplete and (draining or each.name in blockers),
                 renewal=int((now - since) // RENEW_SECONDS),
+                claim=choice.claim,
+                free_nodes=choice.free_nodes,
+                shut_out=choice.shut_out,
             )
         return orders
 
@@ -350,7 +364,8 @@ def _poll_interval(decision: Decision) -> float:
 def _meaning(obj: Object) -> tuple[Any, ...]:
     """The parts of an LLMService or a ScaledObject that a decision reads."""
     conditions = (condition_of(obj, kind).get("status") for kind in ("Ready", "Active"))
-    return obj.get("spec"), annotations_of(obj), awaits_node(obj), is_on_trial(obj), *conditions
+    status = awaits_node(obj), is_on_trial(obj), complete_copies(obj)
+    return obj.get("spec"), annotations_of(obj), *status, *conditions
 
 
 def _key(name: str) -> Key:

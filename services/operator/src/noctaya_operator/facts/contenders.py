@@ -10,6 +10,7 @@ from typing import Final
 
 from noctaya_api.conditions import ConditionType, ObservationReason, WaitCause
 from noctaya_api.keep import KeepError, keep_of
+from noctaya_api.v1alpha1.llmservice_copies import CopyState
 from noctaya_api.v1alpha1.llmservice_scaling import Scaling
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, LLMServiceStatus
 from noctaya_core.scaling.keep_warm import usual_stay, warm_stay
@@ -111,6 +112,12 @@ def awaits_node(service: Object) -> bool:
     """Read from an LLMService's status whether a node is coming for its engine."""
     wait = (service.get("status") or {}).get("podWait") or {}
     return wait.get("cause") == WaitCause.NODE_COMING and not wait.get("download")
+
+
+def complete_copies(service: Object) -> list[str]:
+    """Read from an LLMService's status which claims of its cache may be mounted."""
+    cache = (service.get("status") or {}).get("cache") or {}
+    return [each["claim"] for each in cache.get("copies") or () if each["state"] == CopyState.COMPLETE]
 
 
 def policy_of(service: Object, now: datetime) -> Policy | None:

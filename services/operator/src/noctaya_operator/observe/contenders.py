@@ -10,10 +10,19 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
+from noctaya_api.v1alpha1.llmservice_copies import MAX_COPIES
 from noctaya_core.turns import Turn
 from noctaya_core.turns.messages import turn_id
 
-from noctaya_operator.facts.contenders import NO_TURNS, Observed, Policy, may_run, policy_of, warm_at
+from noctaya_operator.facts.contenders import (
+    NO_TURNS,
+    Observed,
+    Policy,
+    complete_copies,
+    may_run,
+    policy_of,
+    warm_at,
+)
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.objects import (
     Key,
@@ -29,10 +38,14 @@ from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.room.accounts import lacks_room, pod_of_template
+from noctaya_operator.room.copies import Claims
+from noctaya_operator.room.pods import placement_of
 from noctaya_operator.watched import engines
 
 RECREATION_SECONDS: Final = 15.0
 """Seconds in which a service gets its Pod again after it was deferred. It keeps its place meanwhile."""
+REFUSAL_SECONDS: Final = 60.0
+"""Seconds for which a copy counts as full after a Pod has waited there, if its nodes' Pods are unknown."""
 
 
 @dataclass(frozen=True)
@@ -58,6 +71,8 @@ class Contenders:
         """By service and Pod name: when each replica that is not terminating was first seen ready."""
         self._unplaced: dict[Key, Object] = {}
         self._removed: dict[Key, _Removed] = {}
+        self._refused_at: dict[Key, float] = {}
+        """By claim: when a Pod with it last had no node."""
         self._policies: dict[Key, tuple[Object, Policy | None]] = {}
         self._inactive_since: dict[Key, float] = {}
 
@@ -80,7 +95,13 @@ class Contenders:
             del self._removed[service]
         # The extra Pod of a rollout starts no turn.
         if self._live(service) < max(1, (deployment.get("spec") or {}).get("replicas") or 0):
-            unplaced = next(filter(lacks_room, pods), None) or pod_of_template(deployment)
+            # After a change of the claim, the Pod with the former one may be there for a moment.
+            template = (deployment.get("spec") or {}).get("template") or {}
+            waiting = list(filter(lacks_room, pods))
+            if len(waiting) > 1:
+                claims = placement_of(template).get("claims")
+                waiting.sort(key=lambda pod: pod["spec"].get("claims") != claims)
+            unplaced = waiting[0] if waiting else pod_of_template(deployment)
             if unplaced is not None:
                 self._unplaced[service] = unplaced
 
@@ -89,6 +110,30 @@ class Contenders:
         now = asyncio.get_running_loop().time()
         self._removed = {service: each for service, each in self._removed.items() if now < each.expires}
         return {service: each.pod for service, each in self._removed.items()} | self._unplaced
+
+    def copies(self, unplaced: Mapping[Key, Object]) -> dict[Key, Claims]:
+        """By Pod: the claims of its own cache, for each service that waits for its first replica."""
+        now = asyncio.get_running_loop().time()
+        self._refused_at = {key: at for key, at in self._refused_at.items() if now < at + REFUSAL_SECONDS}
+        found = {}
+        for service, pod in unplaced.items():
+            mounted = _cache_claim_of(service, pod)
+            if not mounted or self._live(service):
+                continue
+            self._refused_at[Key(service.namespace, mounted)] = now
+            complete = complete_copies(self._caches.get(LLM_SERVICES, service) or {})
+            others = tuple(claim for claim in complete if claim != mounted)
+            refused = frozenset(
+                claim for claim in others if Key(service.namespace, claim) in self._refused_at
+            )
+            found[key_of(pod)] = Claims(mounted=mounted, others=others, refused=refused)
+        return found
+
+    def keep_place(self, service: Key, claim: str) -> None:
+        """Let a service stay in the queue while its waiting Pod is replaced by one with this claim."""
+        pod = self._unplaced.get(service)
+        if pod is not None and _cache_claim_of(service, pod) != claim:
+            self.defer(service, pod)
 
     def defer(self, service: Key, pod: Object) -> int:
         """Remember a Pod that is about to be removed. Returns the replicas that the service keeps."""
@@ -159,3 +204,9 @@ class Contenders:
 
     def _live(self, service: Key) -> int:
         return sum(not deleting(pod) for pod in self.placed.get(service, ()))
+
+
+def _cache_claim_of(service: Key, pod: Object) -> str:
+    """Name the copy of the service's own cache that a Pod mounts; empty for none."""
+    own = {names.copy_claim_name(service.name, number) for number in range(1, MAX_COPIES + 1)}
+    return next((claim for claim in pod["spec"].get("claims") or () if claim in own), "")

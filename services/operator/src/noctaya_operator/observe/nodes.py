@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from functools import partial
@@ -34,6 +34,7 @@ from noctaya_operator.observe.queues import QueueReader
 from noctaya_operator.observe.read_cache import ReadCache
 from noctaya_operator.room.accounts import ClusterRoom
 from noctaya_operator.room.claims import Wanted, device_class_of
+from noctaya_operator.room.copies import Alternatives, Claims, alternatives_of
 from noctaya_operator.room.nodes import Candidates, Load, NodePools, load_of
 from noctaya_operator.room.pods import FOREIGN, MEMORY, is_own_download, is_replica
 from noctaya_operator.room.quotas import Quota, may_await_quota, quota_of
@@ -49,6 +50,8 @@ REMEMBER_REPLICAS: Final = 60.0
 """Seconds for which a replica that is gone still shows what its node and its queue allow."""
 MANY_NODES: Final = 32
 """If more nodes suit a Pod that lacks memory, only the Pods of nodes with replicas are read."""
+SPARE_NODES: Final = 8
+"""The nodes with the fewest replicas that are searched for room for a further copy of a cache."""
 
 _Keep = Callable[[Object], Object | None]
 
@@ -71,17 +74,27 @@ class RoomReader:
         """Seconds after which `read` may know more, although no cache has changed."""
         self._waiting: list[Object] = []
         self._replicas: list[Object] = []
+        self._copies: Mapping[Key, Claims] = {}
         self._read_at = -math.inf
         self._seen: dict[Key, tuple[float, Object]] = {}
         """Recent replicas, and when each was last there."""
         self.hidden = False
         """Whether the operator may not read nodes."""
 
-    async def read(self, waiting: Sequence[Object], replicas: Sequence[Object]) -> ClusterRoom:
-        """The room for Pods without a node, or their stand-ins, beside the replicas that have a node."""
+    async def read(
+        self,
+        waiting: Sequence[Object],
+        replicas: Sequence[Object],
+        copies: Mapping[Key, Claims] | None = None,
+    ) -> ClusterRoom:
+        """The room for Pods without a node, or their stand-ins, beside the replicas that have a node.
+
+        `copies` has the claims among which a waiting Pod can choose, by the Pod's key.
+        """
+        copies = copies or {}
         now = asyncio.get_running_loop().time()
         waiting, replicas = list(waiting), list(replicas)
-        unchanged = waiting == self._waiting and replicas == self._replicas
+        unchanged = waiting == self._waiting and replicas == self._replicas and copies == self._copies
         if _claimants(waiting) != _claimants(self._waiting):
             self._changed_at, self.again_in = now, 0.0
         if not waiting:
@@ -99,22 +112,28 @@ class RoomReader:
         (nodes, unread), quotas, claims, accounts, queues = await asyncio.gather(
             self._nodes(recent, max_age, every=every),
             self._quotas(waiting, max_age),
-            self._claims(waiting, max_age),
+            self._claims(waiting, copies, max_age),
             self._devices.read(waiting, replicas, self._seen, max_age),
             self._queues.read(waiting, max_age),
         )
         requests = self._requests(waiting, recent, quotas, claims, accounts.wanted)
         requests = {key_of(pod): queues.add_to(requests[key_of(pod)], pod) for pod in waiting}
+        alternatives = self._alternatives(requests, copies, claims)
+        at_copies = [request for each in alternatives.values() for request in each.by_claim.values()]
         pools = self._room.nodes
         candidates = pools.candidates if nodes == pools.candidates.nodes else Candidates(nodes)
         self._hosts = (self._hosts & nodes.keys()) | {pod["spec"]["nodeName"] for pod in recent}
         wanted = set[str]()
-        for request in {each for each in requests.values() if not each.obstacle}:
+        for request in {each for each in (*requests.values(), *at_copies) if not each.obstacle}:
             suitable = set(candidates.of(request))
             suitable &= accounts.pools.nodes if request.devices else suitable
             # The scheduler has found the other nodes full, and no turn can make room there.
             many = request.accelerator == MEMORY and request.reported and len(suitable) > MANY_NODES
             wanted |= suitable & self._hosts if many or request.foreign_labels is not None else suitable
+        crowds = Counter(pod["spec"]["nodeName"] for pod in replicas)
+        for request in {each.anywhere for each in alternatives.values()}:
+            emptiest = sorted(candidates.of(request), key=crowds.__getitem__)
+            wanted.update(emptiest[:SPARE_NODES])
         loads = await self._loads(wanted, max_age)
         accounts = accounts.beside(key for load in loads.values() for key in load.claimants)
         if (candidates, loads, unread, accounts.pools) != (
@@ -124,12 +143,13 @@ class RoomReader:
             pools.devices,
         ):
             pools = NodePools(candidates, loads, unread, accounts.pools)
-        room = ClusterRoom(pools, quotas, requests, accounts, queues)
+        room = ClusterRoom(pools, quotas, requests, accounts, queues, alternatives)
         if room != self._room:
             self._room = room
         self.again_in = min(FRESH, self._reads.min_age) if self._reads.predates(self._changed_at) else FRESH
         self._reads.forget_unwanted()
         self._waiting, self._replicas, self._read_at = waiting, replicas, now
+        self._copies = copies
         return self._room
 
     async def _nodes(
@@ -196,9 +216,12 @@ class RoomReader:
         others, count = await self._list(PODS, pruning.keep_charges, namespace)
         return [quota_of(quota).without(others) for quota in quotas], count
 
-    async def _claims(self, waiting: Sequence[Object], max_age: float) -> dict[Key, Object | None]:
+    async def _claims(
+        self, waiting: Sequence[Object], copies: Mapping[Key, Claims], max_age: float
+    ) -> dict[Key, Object | None]:
         """The claims of waiting Pods, with None for those that don't exist. Reads their volumes too."""
         keys = {key for pod in waiting for key in _claims_of(pod)}
+        keys |= {Key(pod.namespace, name) for pod, each in copies.items() for name in each.others}
         claims = {key: claim for key in keys if (claim := self._caches.get(PVCS, key)) is not None}
         read = partial(self._get, PVCS, keep=pruning.keep_claim)
         entries = await self._reads.each("claim", keys - claims.keys(), read, max_age)
@@ -228,8 +251,7 @@ class RoomReader:
         for pod in waiting:
             key, service = key_of(pod), service_of(pod)
             known = {each.name: claims[each] for each in _claims_of(pod) if each in claims}
-            bound = {name: claim["spec"].get("volumeName") for name, claim in known.items() if claim}
-            volumes = {name: self._reads[f"volume {volume}"].value for name, volume in bound.items()}
+            volumes = {name: self._volume_of(claim) for name, claim in known.items()}
             unusable = [name for name, claim in known.items() if self._unusable(claim)]
             if FOREIGN in pod["spec"] and not is_own_download(pod):
                 unusable += [each.name for each in _claims_of(pod) if not volumes.get(each.name)]
@@ -245,6 +267,24 @@ class RoomReader:
                 wanted=wanted.get(key),
             )
         return requests
+
+    def _alternatives(
+        self,
+        requests: Mapping[Key, Request],
+        copies: Mapping[Key, Claims],
+        claims: Mapping[Key, Object | None],
+    ) -> dict[Key, Alternatives]:
+        found = {}
+        for pod, each in copies.items():
+            names = (each.mounted, *each.others)
+            volumes = {name: self._volume_of(claims.get(Key(pod.namespace, name))) for name in names}
+            mounted = volumes[each.mounted]
+            if mounted is None or mounted["spec"].get("nodeAffinity"):
+                found[pod] = alternatives_of(requests[pod], each, volumes)
+        return found
+
+    def _volume_of(self, claim: Object | None) -> Object | None:
+        return self._reads[f"volume {claim['spec'].get('volumeName')}"].value if claim else None
 
     def _unusable(self, claim: Object | None) -> bool:
         """Whether a claim keeps its Pod off all nodes: it is missing, or should be bound and is not."""

@@ -63,7 +63,7 @@ class TurnOrders:
     warm_limit: str = ""
     """With `keepWarm`: why the service can't yield to other workloads; empty if it can."""
     claim: str = ""
-    """The copy of its cache to mount, because its Pod has or gets room there; empty for no change."""
+    """The copy of its cache to mount, because its Pod has or gets room there; may be the mounted one."""
     free_nodes: tuple[str, ...] = ()
     """While no copy has free room for its Pod: the running nodes that have."""
     shut_out: bool = False

@@ -27,6 +27,7 @@ from noctaya_operator.kube.objects import (
 )
 from noctaya_operator.render.backend import on_node
 from noctaya_operator.room.claims import Accounts, awaits_claim, device_class_of
+from noctaya_operator.room.copies import Alternatives
 from noctaya_operator.room.nodes import Candidates, Fit, NodePools
 from noctaya_operator.room.pods import COMPUTE, amount_of, describe, placement_of
 from noctaya_operator.room.queues import QueuePools
@@ -55,6 +56,7 @@ class ClusterRoom:
         requests: of the waiting Pods.
         accounts: of resource claims.
         queues: those of Volcano.
+        alternatives: of the waiting Pods that a cache ties to some nodes.
     """
 
     nodes: NodePools = field(default_factory=lambda: NodePools(Candidates({}), {}, {}))
@@ -62,6 +64,7 @@ class ClusterRoom:
     requests: Mapping[Key, Request] = field(default_factory=dict)
     accounts: Accounts = field(default_factory=Accounts)
     queues: QueuePools = field(default_factory=QueuePools)
+    alternatives: Mapping[Key, Alternatives] = field(default_factory=dict)
 
     @cached_property
     def capacity(self) -> Mapping[Place, int]:
@@ -89,23 +92,34 @@ class ClusterRoom:
         return self.fit(pod).shortage
 
     def fit(self, pod: Object) -> Fit:
-        """A waiting Pod's options, or its shortage with the cause."""
-        if missed_hami(pod, self.nodes.candidates.nodes.values()):
-            return Fit((), MISSED_HAMI)
+        """A waiting Pod's options at all copies of its cache, or its shortage with the cause."""
+        if refusal := self.refusal(pod):
+            return Fit((), refusal)
         key = key_of(pod)
-        quotas = self.quotas.get(key.namespace)
+        request = self.requests.get(key) or request_of(pod, quotas=self.quotas.get(key.namespace, ()))
+        copies = self.alternatives[key].by_claim.values() if key in self.alternatives else ()
+        if len(copies) > 1:
+            options = tuple(option for each in copies for option in self.nodes.fit(each).options)
+            if options:
+                return Fit(options)
+        return self.nodes.fit(request)
+
+    def refusal(self, pod: Object) -> str:
+        """Why a quota or its scheduler keeps a waiting Pod off every node; empty if neither does."""
+        if missed_hami(pod, self.nodes.candidates.nodes.values()):
+            return MISSED_HAMI
+        quotas = self.quotas.get(key_of(pod).namespace)
         if REFUSED_BY in pod["spec"] and quotas is None:
-            return Fit((), f"{_refusing_quota(pod)} refuses it, and can't be read")
+            return f"{_refusing_quota(pod)} refuses it, and can't be read"
         for quota in quotas or ():
             for resource, amount in quota.needed(pod).items():
                 if amount > quota.available[resource]:
-                    return Fit(
-                        (),
+                    return (
                         f"it needs {describe(resource, amount, round_up=True)} of {resource}, and the "
                         f"ResourceQuota {quota.name} has {describe(resource, quota.available[resource])} "
-                        "for models",
+                        "for models"
                     )
-        return self.nodes.fit(self.requests.get(key) or request_of(pod, quotas=quotas or ()))
+        return ""
 
 
 def _refusing_quota(stand_in: Object) -> str:
