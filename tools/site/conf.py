@@ -33,7 +33,7 @@ NAVIGATION = {
     "Start": "getting-started cluster guides/gpu-machine questions",
     "Guides": "guides/add-models guides/from-ollama guides/from-llama-swap guides/from-vllm-or-kubeai "
     "guides/clients guides/coding-agents guides/keys "
-    "guides/service guides/share-a-gpu guides/schedulers "
+    "guides/service guides/share-a-gpu guides/gpu-nodes guides/schedulers "
     "guides/rented-gpus guides/eks guides/eks-auto-mode guides/gke "
     "guides/aks guides/fallbacks guides/busy-models guides/many-models guides/other-platforms "
     "guides/cold-starts guides/usage guides/slow-or-failed guides/manifests guides/own-weights "

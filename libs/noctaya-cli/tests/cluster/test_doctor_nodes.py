@@ -191,3 +191,43 @@ def test_a_broken_device_plugin(api: FakeApi, cluster: Cluster) -> None:
     slices = [{"metadata": {}, "spec": {"nodeName": NAME, "driver": "gpu.nvidia.com"}}]
     api.collections["/apis/resource.k8s.io/v1/resourceslices"] = slices
     assert "warning" not in said(api, cluster)
+
+
+@pytest.mark.parametrize(
+    ("key", "home", "cache", "node_spec", "is_named"),
+    [
+        ("host", "other", {}, {}, True),
+        ("zone", "b", {}, {}, True),
+        ("driver", "other", {}, {}, True),
+        ("zone", "a", {}, {}, False),
+        ("host", "other", {"maxCopies": 2, "prewarm": True}, {}, False),
+        ("host", "other", {"strategy": "PerReplica"}, {}, False),
+        ("host", "other", {}, {"unschedulable": True}, False),
+        ("host", "other", {}, {"taints": [{"key": "training", "effect": "NoSchedule"}]}, False),
+    ],
+)
+def test_a_gpu_that_no_cache_reaches(
+    api: FakeApi, cluster: Cluster, *, key: str, home: str, cache: Object, node_spec: Object, is_named: bool
+) -> None:
+    node = cluster_with(api, "fixed")
+    node["metadata"]["labels"] |= {"host": NAME, "zone": "a"}
+    node["spec"] = node_spec
+    use(api, {"resourceName": GPU, "tolerations": [{"key": GPU, "operator": "Exists"}]})
+    api.collections[objects.ALL_SERVICES][0]["spec"]["cache"] = cache
+    term = {"matchExpressions": [{"key": key, "operator": "In", "values": [home]}]}
+    volume = {
+        "claimRef": {"namespace": "models", "name": "chat-cache"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}},
+    }
+    api.collections["/api/v1/persistentvolumes"] = [
+        {"metadata": {}, "spec": volume, "status": {"phase": "Bound"}}
+    ]
+    assert (
+        f"{NAME}, because the weights of models/chat are cached elsewhere" in said(api, cluster)
+    ) == is_named
+
+
+def test_a_gpu_that_no_model_selects(api: FakeApi, cluster: Cluster) -> None:
+    cluster_with(api, "fixed")
+    use(api, {"resourceName": GPU, "nodeSelector": {PRODUCT: "NVIDIA-A10"}})
+    assert f"no model selects {NAME}" in said(api, cluster)

@@ -50,6 +50,15 @@ def test_a_replica_that_downloads_shows_its_download(api: FakeApi, cluster: Clus
     assert list(read(cluster)) == [("chat-1", "container=prewarm")]
 
 
+@pytest.mark.parametrize(("state", "pods"), [("Filling", ["chat-copy-1"]), ("Complete", [])])
+def test_the_download_of_a_copy_is_shown(api: FakeApi, cluster: Cluster, state: str, pods: list[str]) -> None:
+    copies = [{"claim": "chat-cache-2", "state": state}]
+    api.objects[SERVICE]["status"] |= {"prewarm": {"state": "Complete"}, "cache": {"copies": copies}}
+    add_pod(api, "chat-prewarm-1", state="terminated", container="prewarm")
+    add_pod(api, "chat-copy-1", container="prewarm")
+    assert [pod for pod, _ in read(cluster)] == pods
+
+
 def test_each_engine_that_has_started_is_read(api: FakeApi, cluster: Cluster) -> None:
     add_pod(api, "chat-1")
     add_pod(api, "chat-2", state="waiting")["lastState"] = {"terminated": {}}

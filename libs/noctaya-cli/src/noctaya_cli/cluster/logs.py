@@ -20,6 +20,7 @@ from noctaya_core.engine.errors import LOG_IS_GONE
 from noctaya_cli.cluster.absent import read_service
 from noctaya_cli.cluster.access import Cluster, core_path
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere
+from noctaya_cli.views.cache_copies import unfinished_copies
 from noctaya_cli.views.objects import Object
 
 POLL_INTERVAL: Final = 1.0
@@ -63,7 +64,8 @@ def read_logs(
     `tail` counts for each container, and `failed` selects the last failure. `follow` never ends, and takes in
     containers that start later. `remark` gets a sentence about what is shown. Raises ClusterError.
     """
-    status = read_service(cluster, namespace, name).get("status") or {}
+    service = read_service(cluster, namespace, name)
+    status = service.get("status") or {}
     failure = status.get("lastFailure")
     query = {} if tail is None else {"tailLines": str(tail)}
     if failed:
@@ -81,6 +83,10 @@ def read_logs(
     if not shown and sources and (status.get("prewarm") or {}).get("state") != PrewarmState.COMPLETE:
         remark("No engine runs; this is the log of the download.")
         shown = [source for source in sources if source.pod == sources[-1].pod]
+    if not (shown or failure) and unfinished_copies(service):
+        shown = [source for source in sources if source.pod.startswith(f"{names.copy_job_name(name)}-")]
+        if shown:
+            remark("No engine runs; this is the log of the download into a copy of the cache.")
     if not shown and failure:
         yield from _stored_log(failure, tail=tail, remark=remark)
     elif not shown:

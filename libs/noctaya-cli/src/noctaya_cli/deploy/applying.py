@@ -38,6 +38,7 @@ from noctaya_cli.planner.namespace_rules import breaks_rules
 from noctaya_cli.planner.planning import PlannedModel
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, value_at
+from noctaya_cli.views.cache_copies import claims_of
 from noctaya_cli.views.objects import Object
 
 RECORD_SECONDS: Final = 30.0
@@ -177,13 +178,14 @@ def _unmet_notes(model: PlannedModel, service: Object, changed: Sequence[str]) -
     cache = service["spec"].get("cache") or {}
     planned = dict(model.manifest["spec"]["cache"])
     planned.pop("replaceStranded", None)
+    planned.pop("maxCopies", None)
     if parse_quantity(planned.get("size", 0)) <= parse_quantity(cache.get("size", 0)):
         planned.pop("size", None)
     if unmet := [f"{name} {value}" for name, value in planned.items() if cache.get(name) != value]:
         yield f"note: an existing cache can't be changed, so it does not get {' and '.join(unmet)}"
     if "spec.cache.strategy" in changed and cache.get("strategy") == CacheStrategy.PER_REPLICA:
-        claim = f"{model.spec.name}-cache"
-        yield f"note: the PVC {claim} stays; delete it once the replicas have their own weights"
+        for claim in claims_of(service):
+            yield f"note: the PVC {claim} stays; delete it once the replicas have their own weights"
     if "spec.model.source.uri" in changed:
         for name, value in kept_edits(model, service).items():
             shown = "other values" if isinstance(value, list) else value  # arguments may hold a key
@@ -335,5 +337,6 @@ def weights_on_deletion(service: Object) -> str:
     if strategy in {CacheStrategy.NONE, CacheStrategy.BAKED_IMAGE}:
         return "it has no cached weights"
     if value_at(service, "spec.cache.retain", default=False) and strategy != CacheStrategy.PER_REPLICA:
-        return f"its weights stay in the PVC {service['metadata']['name']}-cache"
+        claims = claims_of(service)
+        return f"its weights stay in the {'PVCs' if len(claims) > 1 else 'PVC'} {', '.join(claims)}"
     return "its downloaded weights are deleted with it"

@@ -70,6 +70,8 @@ def keeping(last: LastRun, new: ModelSpec) -> ModelSpec:
         kept = kept.without(("engine", *_OF_RUNTIME))
     if any(map(new.has, _OF_RUNTIME)) or new.engine not in {None, last.family}:
         kept = replace(kept, runtime="")
+    if new.max_replicas > 1:
+        kept = replace(kept, cache_copies=0)
     if new.queue and kept.scheduler != VOLCANO:
         kept = replace(kept, scheduler="")
     if new.scheduler not in {"", VOLCANO}:
@@ -123,7 +125,12 @@ def dropped(last: LastRun, spec: ModelSpec, planned: Object, namespace: str) -> 
     if (gateway := last.spec.gateway) and not labels.items() <= new_labels.items():
         url = names.endpoint_url(gateway, namespace)
         yield f"--gateway {gateway}: the service leaves that gateway, and {url} will answer 404 for it"
-    unchanged = {"min_replicas": 0, "max_replicas": 1, "update_policy": UpdatePolicy.ROLLBACK}
+    unchanged = {
+        "min_replicas": 0,
+        "max_replicas": 1,
+        "cache_copies": 1,
+        "update_policy": UpdatePolicy.ROLLBACK,
+    }
     unchanged |= {} if last.exact else _choices(planned)
     if spec.from_file:
         before.pop("preload", None)

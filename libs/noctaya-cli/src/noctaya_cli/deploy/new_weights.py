@@ -25,6 +25,7 @@ from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target, value_at
 from noctaya_cli.text.notes import Note, note, warning
 from noctaya_cli.text.sizes import GIB
+from noctaya_cli.views.cache_copies import mounted_claim
 from noctaya_cli.views.objects import Object, key_of
 
 _CLAIMS: Final = {CacheStrategy.NODE_LOCAL_PVC, CacheStrategy.SHARED_PVC}
@@ -66,7 +67,7 @@ def with_new_weights(
         changes["replace"] = True
         claim = None
         with suppress(NotAllowed):
-            claim = find(cluster, f"{claims}/{spec.name}-cache")
+            claim = find(cluster, f"{claims}/{mounted_claim(live)}")
         if not value_at(live, "spec.cache.claimName", ""):
             volume = _volume(model, live, claim or {}, target, prune=prune)
             changes["size"] = volume.size
@@ -114,10 +115,10 @@ def _can_grow(live: Object, target: Target, cluster: Reader) -> bool:
     """Ask the claim itself for its class, since the operator refuses a size that the claim can't get."""
     if cache_strategy(live) == CacheStrategy.PER_REPLICA:
         return True
-    namespace, name = key_of(live)
+    namespace, _ = key_of(live)
     claim = None
     with suppress(NotAllowed):
-        claim = find(cluster, f"{core_path('persistentvolumeclaims', namespace)}/{name}-cache")
+        claim = find(cluster, f"{core_path('persistentvolumeclaims', namespace)}/{mounted_claim(live)}")
     return target.storage_growth.get(value_at(claim or {}, "spec.storageClassName", "")) is Growth.EXPANDS
 
 
@@ -165,7 +166,7 @@ def _volume(model: PlannedModel, live: Object, claim: Object, target: Target, *,
         return _Volume(present)
 
     size = f"{math.ceil(needed / GIB)}Gi"
-    subject = f"the PVC {model.spec.name}-cache"
+    subject = f"the PVC {mounted_claim(live)}"
     default = next((name for name, is_default in target.storage_classes.items() if is_default), "")
     storage_class = value_at(claim, "spec.storageClassName", "") or class_in_use(live, default)
     growth = target.storage_growth.get(storage_class, Growth.UNKNOWN)

@@ -40,6 +40,7 @@ _SOURCE: Final = ("spec", "model", "source")
 _POLICY: Final = ("spec", "updatePolicy")
 _RETAIN: Final = ("spec", "cache", "retain")
 _REPLACE_STRANDED: Final = ("spec", "cache", "replaceStranded")
+_MAX_COPIES: Final = ("spec", "cache", "maxCopies")
 _CLASS: Final = ("spec", "cache", "storageClassName")
 _CACHE_PLACE: Final = (("spec", "cache", "strategy"), _CLASS)
 _DEFAULTS: Final[Mapping[tuple[str, ...], Any]] = {
@@ -206,16 +207,7 @@ def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Ob
     before, after, now = (
         dict(_leaves(each)) for each in (record.fields, _fields(wanted), with_variants_digest(live))
     )
-    # A claim can't shrink or move without losing the weights.
-    cache = {path: value for path, value in before.items() if path[:2] == ("spec", "cache")}
-    if cache_strategy(wanted) != cache_strategy(live):  # the operator makes this move
-        cache = {path: value for path, value in cache.items() if path not in _CACHE_PLACE}
-        cache |= {path: after[path] for path in _CACHE_PLACE if path in after}
-    elif cache_strategy(live) == CacheStrategy.PER_REPLICA and _CLASS in after:  # its volumes come and go
-        cache[_CLASS] = after[_CLASS]
-    # An older service gets this field too, unless its owner has decided what becomes of the cache.
-    if _REPLACE_STRANDED in after and _REPLACE_STRANDED not in now and not now.get(_RETAIN):
-        cache[_REPLACE_STRANDED] = True
+    cache = _cache_fields(wanted, live, record)
     after = {path: value for path, value in after.items() if path[:2] != ("spec", "cache")} | cache
     changed = [
         path for path in {**before, **after} if after.get(path) not in (before.get(path), now.get(path))
@@ -225,13 +217,18 @@ def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Ob
         changed = [path for path in changed if path[1] in _OF_MODEL or not _is_edited(path, before, now)]
         needed = (path for path in _needed_as_planned(model, live) if path not in changed)
         changed += [path for path in needed if after.get(path) != now.get(path)]
+    cache_changes = dict(model.cache_changes)
+    # The API refuses copies with another strategy, so even a number that was set by hand goes.
+    if cache_strategy(wanted) != CacheStrategy.NODE_LOCAL_PVC:
+        cache_changes["maxCopies"] = None
+        changed = [path for path in changed if path != _MAX_COPIES]
     edited = [".".join(path) for path in changed if _is_edited(path, before, now)]
     if edited and not model.may_prune:
         raise OptionError(
             f"{', '.join(edited)} of the LLMService {spec.name} was edited since it was deployed; nothing "
             "was changed\nedit the service itself, or delete it and deploy again"
         )
-    for name, value in model.cache_changes.items():
+    for name, value in cache_changes.items():
         path = ("spec", "cache", name)
         after[path] = value
         if value != now.get(path) and path not in changed:
@@ -259,6 +256,25 @@ def service_patch(model: PlannedModel, live: Object, record: Record) -> tuple[Ob
         annotations[PRELOADED] = None
     patch.setdefault("metadata", {})["annotations"] = annotations
     return patch, [".".join(path) for path in changed]
+
+
+def _cache_fields(wanted: Object, live: Object, record: Record) -> dict[FieldPath, Any]:
+    """Return the recorded fields of a service's cache, with those planned values that it can take."""
+    before = dict(_leaves(record.fields))
+    after = dict(_leaves(wanted))
+    now = dict(_leaves(live))
+    # A claim can't shrink or move without losing the weights.
+    cache = {path: value for path, value in before.items() if path[:2] == ("spec", "cache")}
+    if cache_strategy(wanted) != cache_strategy(live):  # the operator makes this move
+        cache = {path: value for path, value in cache.items() if path not in _CACHE_PLACE}
+        cache |= {path: after[path] for path in _CACHE_PLACE if path in after}
+    elif cache_strategy(live) == CacheStrategy.PER_REPLICA and _CLASS in after:  # its volumes come and go
+        cache[_CLASS] = after[_CLASS]
+    cache[_MAX_COPIES] = after.get(_MAX_COPIES)
+    # An older service gets this field too, unless its owner has decided what becomes of the cache.
+    if _REPLACE_STRANDED in after and _REPLACE_STRANDED not in now and not now.get(_RETAIN):
+        cache[_REPLACE_STRANDED] = True
+    return cache
 
 
 def kept_edits(model: PlannedModel, service: Object) -> dict[str, Any]:

@@ -18,6 +18,7 @@ from noctaya_cli.cluster.objects import OURS, path_of, seconds_since
 from noctaya_cli.cluster.pods import gateway_pods, is_ready
 from noctaya_cli.cluster.status import ask_gateways
 from noctaya_cli.doctor.device_checks import demands_of, read_runtimes
+from noctaya_cli.doctor.reach_checks import check_reach
 from noctaya_cli.errors import NotAllowed
 from noctaya_cli.nodes.autoscaling import late_labels
 from noctaya_cli.nodes.labels import NVIDIA_GPU, product_label
@@ -50,6 +51,9 @@ def check_nodes(cluster: Reader, services: Sequence[Object], *, now: datetime) -
     yield from look(AREA, partial(_check_selectors, cluster, services, nodes, autoscalers))
     if accelerated:
         yield from _check_use(cluster, services, accelerated, autoscalers, now)
+    fixed = [node for node in accelerated if is_ready(node) and not autoscalers.of(node)]
+    if fixed and services:
+        yield from look(AREA, partial(check_reach, cluster, services, fixed))
 
 
 def nodes_with_dra(cluster: Reader) -> set[str | None]:

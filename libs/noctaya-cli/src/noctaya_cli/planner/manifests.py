@@ -30,6 +30,7 @@ from noctaya_cli.manifests.templates import in_weights, literal
 from noctaya_cli.models.on_disk.ollama_store import SCHEME
 from noctaya_cli.nodes.autoscaling import NODE_MINUTES
 from noctaya_cli.planner.arguments import flags_of
+from noctaya_cli.planner.cache_copies import copy_fields
 from noctaya_cli.planner.description import describe_placement
 from noctaya_cli.planner.downloads import cache_size
 from noctaya_cli.planner.engines import with_variables
@@ -123,6 +124,7 @@ def service_manifest(
         resources = _machine_resources(spec, placement)
     else:
         cache = _cluster_cache(spec, placement, target, stored)
+        cache |= copy_fields(spec, cache, target)
         minutes = _start_minutes(model, placement.count) + (NODE_MINUTES if scales else 0)
         # Only a fallback on CPUs stays awake unasked, since an accelerator may be rented.
         least = int(spec.is_fallback and not placement.count)

@@ -17,6 +17,7 @@ from noctaya_cli.manifests.mistakes import likely_mistakes, one_node_notes
 from noctaya_cli.manifests.recovery import recovery_notes
 from noctaya_cli.manifests.rendering import PlanError, resolve_engine, resolve_source
 from noctaya_cli.models.settings.declared import FALLBACK_SETTINGS
+from noctaya_cli.planner.cache_copies import copy_notes
 from noctaya_cli.planner.choice import choose_placement
 from noctaya_cli.planner.downloads import cache_size, with_cluster_download
 from noctaya_cli.planner.engines import placed_engine
@@ -346,6 +347,8 @@ def _write(
         if engine_args_of(manifest) != engine_args_of(planned):
             said = with_former_fit(said, placement)
         said = chain(said, replica_notes(downloaded, placement, manifest["spec"]))
+        cache = manifest["spec"]["cache"]
+        said = chain(said, copy_notes(spec, placement.engine, cache, target, is_new=stored is None))
         said = chain(said, check_scheduler(spec, service, runtime, target), spec.notes)
         notes = sorted(said, key=lambda each: each.level is not Level.CHOICE)
         # The manifest leaves out a limit that the stored service's owner has set.

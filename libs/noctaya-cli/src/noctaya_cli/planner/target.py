@@ -209,6 +209,8 @@ class Target:
     """Whether the CRDs lack keepWarm, keepImage, deviceClassName and sharing.method."""
     can_replace_caches: bool = True
     """Whether the CRDs have cache.replaceStranded."""
+    has_cache_copies: bool = True
+    """Whether the CRDs have cache.maxCopies."""
     has_remote_models: bool = True
     """Whether the CRDs have remote models and fallbacks."""
     has_common_metadata: bool = True

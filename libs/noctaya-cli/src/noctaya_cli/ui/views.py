@@ -17,6 +17,7 @@ from noctaya_cli.text.first_request import curl_arguments
 from noctaya_cli.text.status_text import state_text
 from noctaya_cli.text.terminal import plain
 from noctaya_cli.views import explain, status
+from noctaya_cli.views.cache_copies import unfinished_copies
 from noctaya_cli.views.memory import memory_json
 from noctaya_cli.views.next_sleep import next_sleep, sleep_text
 from noctaya_cli.views.service_view import ServiceView
@@ -123,7 +124,7 @@ def _note(view: ServiceView, now: datetime) -> str:
     """Say the one thing that matters most about a service, beside its state."""
     if view.problem is not None:
         return view.failure.message if view.failure else view.problem.text
-    notes = view.notes(now)
+    notes = view.notes(now) + unfinished_copies(view.stored)
     if view.update and view.update.is_pending:
         notes.append(f"update: {view.update.message}")
     if any(each.trouble for each in view.variants):

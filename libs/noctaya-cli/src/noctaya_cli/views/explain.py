@@ -19,6 +19,7 @@ from noctaya_cli.text.sizes import size_text
 from noctaya_cli.text.status_text import schedule_lines, standby_text, turn_text
 from noctaya_cli.text.terminal import folded
 from noctaya_cli.text.words import counted
+from noctaya_cli.views.cache_copies import copies_line
 from noctaya_cli.views.gateway_view import GatewayView
 from noctaya_cli.views.hint import DEFAULT, Target
 from noctaya_cli.views.memory import RAM
@@ -165,6 +166,7 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "Turn": turn,
         "Stop": service.stopping,
         "Weights": _weights_line(service.prewarm) if service.prewarm else "",
+        "Cache": copies_line(service.stored),
         "Replaced": service.repair.replacement(now) if service.repair else "",
         "Repair": _repair_line(service.repair, now) if service.repair else "",
     }

@@ -11,10 +11,12 @@ from typing import Any, Final
 from noctaya_cli.text.status_text import schedule_lines
 from noctaya_cli.text.table import draw_table
 from noctaya_cli.text.terminal import folded
+from noctaya_cli.views.cache_copies import places_of, unfinished_copies
 from noctaya_cli.views.gateway_view import GatewayView
 from noctaya_cli.views.hint import DEFAULT, Target
 from noctaya_cli.views.memory import DeviceMemory, draw_memory, memory_json, service_memory_json
 from noctaya_cli.views.next_sleep import next_sleep, sleep_json, sleep_text
+from noctaya_cli.views.objects import field
 from noctaya_cli.views.service_advice import advice_on
 from noctaya_cli.views.service_view import ENGINE_FAILED, Problem, ServiceView
 from noctaya_cli.views.update import UPDATE
@@ -28,7 +30,7 @@ WIDE: Final = 110
 OPTIONAL: Final = frozenset({"KEPT", "LAST WAKE", "SLEEPS", "FALLBACK", "GATEWAY", "UPDATE", "VARIANTS"})
 """Columns that are left out while they have only dashes."""
 SPARE: Final = (
-    *("LAST COLD START", "QUEUE", "LAST WAKE", "KEPT", "GATEWAY", "FALLBACK"),
+    *("CACHE", "LAST COLD START", "QUEUE", "LAST WAKE", "KEPT", "GATEWAY", "FALLBACK"),
     *("DEMAND", "REQUESTS", "SLEEPS", "REPLICAS", "VARIANTS", "UPDATE", "URL"),
 )
 """Columns that a narrow terminal does without, the first one first."""
@@ -91,7 +93,7 @@ def draw_file_problems(fleet: Fleet, *, width: int | None) -> Iterator[str]:
 def _draw_notes(fleet: Fleet, *, now: datetime, everywhere: bool, width: int | None) -> Iterator[str]:
     for service in fleet.services:
         name = f"{service.namespace}/{service.name}" if everywhere else service.name
-        notes = service.notes(now)
+        notes = service.notes(now) + unfinished_copies(service.stored)
         if service.schedule and fleet.target.local:  # a cluster has too many services for a line each
             notes.insert(0, f"schedule {'; '.join(schedule_lines(service.schedule))}")
         for note in notes:
@@ -118,6 +120,7 @@ def _draw_services(fleet: Fleet, *, now: datetime, everywhere: bool, width: int 
         "GATEWAY": lambda each: each.gateway or "-",
         "UPDATE": lambda each: each.update.word if each.update else "-",
         "VARIANTS": lambda each: tally(each.variants) or "-",
+        "CACHE": lambda each: ",".join(places_of(each.stored)) or "-",
         "URL": lambda each: each.url,
     }
     wanted = {
@@ -125,6 +128,7 @@ def _draw_services(fleet: Fleet, *, now: datetime, everywhere: bool, width: int 
         "REPLICAS": not local or any(each.maximum > 1 for each in services),
         "DEMAND": not local,
         "REQUESTS": local or any(each.numbers and each.numbers.line.running for each in services),
+        "CACHE": len({place for each in services for place in places_of(each.stored)}) > 1,
         "URL": local and (width is None or not fleet.address or width >= WIDE),
     }
     columns = {
@@ -232,6 +236,7 @@ def service_json(service: ServiceView, now: datetime) -> dict[str, Any]:
         **({"remote": dict(service.remote)} if service.remote else {}),
         **({"fallback": service.fallback} if service.fallback else {}),
         **({"update": service.update.json} if service.update else {}),
+        **({"cache": cache} if (cache := field(service.stored, "status", "cache")) else {}),
         **({"repair": service.repair.json} if service.repair else {}),
         **({"variants": [each.json for each in service.variants]} if service.variants else {}),
         "gateway": service.gateway or None,

@@ -7,6 +7,7 @@ from copy import copy
 from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
+from noctaya_api.v1alpha1.llmservice_copies import MAX_COPIES
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.settings import kinds
@@ -514,6 +515,20 @@ class Settings:
             "added to those of `defaults` and `--label`",
             is_cluster_only=True,
         ),
+    )
+    cache_copies: int = setting(
+        default=0,
+        kind=kinds.number(1, MAX_COPIES, "a whole number of copies"),
+        restarts=False,
+        file=InFile(
+            "cacheCopies",
+            "On a cluster: on how many nodes, or in how many zones, the weights may be cached; 1 by default.",
+            manual="[how many nodes or zones](../guides/gpu-nodes.md) may cache the weights, from 1 to 8",
+            default="`--cache-copies`, or 1",
+            is_cluster_only=True,
+        ),
+        deploy=Flag("Nodes or zones that may cache it; 1 by default."),
+        dropped="the model gets no further copies of its cache",
     )
     # The file has a section for these. `engine_settings` keeps what they mean for the engine.
     variants: tuple[VariantSetting, ...] = setting(default=(), kind=Kind(tuple, ""), restarts=False)
