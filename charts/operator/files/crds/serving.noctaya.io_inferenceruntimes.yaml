@@ -65,6 +65,19 @@ spec:
                       type: string
                     description: Labels of the nodes to run on.
                     type: object
+                  nodeSelectorIn:
+                    additionalProperties:
+                      items:
+                        maxLength: 63
+                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$
+                        type: string
+                      maxItems: 32
+                      minItems: 1
+                      type: array
+                    description: Further labels of the nodes to run on, each with the values that it may
+                      have, for example several kinds of GPU.
+                    maxProperties: 8
+                    type: object
                   resourceName:
                     description: Extended resource of the device, for example nvidia.com/gpu. Not needed
                       for the vendor cpu, or with deviceClassName.
@@ -153,6 +166,12 @@ spec:
                 - message: sharing.timeSliced can't be true with sharing.method or deviceClassName
                   rule: '!has(self.sharing) || !has(self.sharing.timeSliced) || !self.sharing.timeSliced
                     || !(has(self.sharing.method) || has(self.deviceClassName))'
+                - message: nodeSelectorIn must have keys such as pool or node.kubernetes.io/instance-type
+                  rule: '!has(self.nodeSelectorIn) || self.nodeSelectorIn.all(key, size(key) <= 253 &&
+                    key.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$''))'
+                - message: a label can't be in both nodeSelector and nodeSelectorIn
+                  rule: '!has(self.nodeSelectorIn) || !has(self.nodeSelector) || self.nodeSelectorIn.all(key,
+                    !(key in self.nodeSelector))'
               allowedAdminPaths:
                 description: Administrative paths of the engine that every API key may use; * matches
                   any text. Other administrative paths need a key with admin=true. A service without API

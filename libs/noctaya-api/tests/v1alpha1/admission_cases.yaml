@@ -255,6 +255,10 @@ InferenceRuntime:
   - {name: vendor amd with a resource, set: {spec.vendor: amd, spec.accelerator: {resourceName: amd.com/gpu}}, accepted: true}
   - {name: vendor intel without a resource, set: {spec.vendor: intel, spec.accelerator: {}}, accepted: false, at: spec}
   - {name: vendor nvidia without an accelerator, set: {spec.accelerator: null}, accepted: false, at: spec}
+  - {name: a list of kinds, set: {spec.accelerator.nodeSelectorIn: {example.com/card: [l4, a10g]}}, accepted: true}
+  - {name: an empty list of kinds, set: {spec.accelerator.nodeSelectorIn: {card: []}}, accepted: false, at: spec.accelerator.nodeSelectorIn.card}
+  - {name: a list for no label, set: {spec.accelerator.nodeSelectorIn: {a b: [l4]}}, accepted: false, at: spec.accelerator}
+  - {name: a value and a list, set: {spec.accelerator.nodeSelectorIn: {card: [l4]}, spec.accelerator.nodeSelector: {card: t4}}, accepted: false, at: spec.accelerator}
   - {name: a device class, set: {spec.accelerator: {deviceClassName: gpu.nvidia.com}}, accepted: true}
   - {name: shared by DRA, set: {spec.accelerator: {deviceClassName: gpu.nvidia.com, sharing: {method: DRA}}}, accepted: true}
   - {name: shared by HAMi, set: {spec.accelerator: {resourceName: nvidia.com/gpu, sharing: {method: HAMi, timeSliced: false}}}, accepted: true}

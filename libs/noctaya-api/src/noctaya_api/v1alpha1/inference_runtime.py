@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from enum import StrEnum
 from typing import Annotated, ClassVar, Final, Literal
 
-from pydantic import Field
+from pydantic import BeforeValidator, Field
 
+from noctaya_api.v1alpha1._common_metadata import _KEY, _LONGEST_KEY, _Label, is_key
 from noctaya_api.v1alpha1.base import LIST_MAP_KEYS, LIST_TYPE, Condition, KubeModel, ObjectMeta, Rule
 from noctaya_api.v1alpha1.core import EnvVar, Probe, Toleration
 from noctaya_api.v1alpha1.pod_security import PodSecurity, PodSecurityLevel
 from noctaya_api.v1alpha1.pod_template import PodTemplate
-from noctaya_api.v1alpha1.scalars import Bool, Int32, Int64, NonEmpty, Quantity, StringMap
+from noctaya_api.v1alpha1.scalars import Bool, Int32, Int64, NonEmpty, Quantity, StringMap, _without_nulls
 from noctaya_api.v1alpha1.vendor import Vendor
 
 # The name becomes a label value on the backend, and those end at 63 characters.
@@ -21,6 +23,12 @@ _NAME: Final = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[
 _VGPU: Final = "volcano.sh/vgpu-number"
 WakePath = Annotated[str, Field(pattern=r"^/[!-+\--~]*$")]
 """Visible ASCII without the comma, which separates them in the gateway's environment."""
+MAX_LISTED_LABELS: Final = 8
+MAX_LISTED_VALUES: Final = 32
+_LabelValues = Annotated[list[_Label], Field(min_length=1, max_length=MAX_LISTED_VALUES)]
+_LabelLists = Annotated[
+    dict[str, _LabelValues], Field(max_length=MAX_LISTED_LABELS), BeforeValidator(_without_nulls)
+]
 
 
 class Family(StrEnum):
@@ -146,6 +154,18 @@ class Accelerator(KubeModel):
             ),
             message="sharing.timeSliced can't be true with sharing.method or deviceClassName",
         ),
+        Rule(
+            cel="!has(self.nodeSelectorIn) || "
+            f"self.nodeSelectorIn.all(key, size(key) <= {_LONGEST_KEY} && key.matches('{_KEY}'))",
+            holds=lambda device: all(map(is_key, device.node_selector_in)),
+            message="nodeSelectorIn must have keys such as pool or node.kubernetes.io/instance-type",
+        ),
+        Rule(
+            cel="!has(self.nodeSelectorIn) || !has(self.nodeSelector) || "
+            "self.nodeSelectorIn.all(key, !(key in self.nodeSelector))",
+            holds=lambda device: device.node_selector.keys().isdisjoint(device.node_selector_in),
+            message="a label can't be in both nodeSelector and nodeSelectorIn",
+        ),
     )
 
     resource_name: Annotated[str, Field(min_length=1)] | None = Field(
@@ -162,12 +182,28 @@ class Accelerator(KubeModel):
     node_selector: StringMap = Field(
         default_factory=dict, exclude_if=lambda value: not value, description="Labels of the nodes to run on."
     )
+    node_selector_in: _LabelLists = Field(
+        default_factory=dict,
+        exclude_if=lambda value: not value,
+        description="Further labels of the nodes to run on, each with the values that it may have, for "
+        "example several kinds of GPU.",
+    )
     tolerations: list[Toleration] = Field(
         default_factory=list,
         exclude_if=lambda value: not value,
         description="Tolerations for the accelerator nodes.",
     )
     scheduler: Scheduler | None = Field(default=None, description="Custom scheduler for the Pods.")
+
+    @property
+    def node_labels(self) -> dict[str, str | list[str]]:
+        """`nodeSelector` and `nodeSelectorIn` together."""
+        return {**self.node_selector, **self.node_selector_in}
+
+    def selects(self, labels: Mapping[str, str]) -> bool:
+        """Tell whether a node with these labels meets `nodeSelector` and `nodeSelectorIn`."""
+        is_listed = all(labels.get(key) in values for key, values in self.node_selector_in.items())
+        return is_listed and self.node_selector.items() <= labels.items()
 
     @property
     def method(self) -> SharingMethod | None:

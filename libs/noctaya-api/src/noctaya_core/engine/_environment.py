@@ -54,6 +54,10 @@ _PYTORCH_FAMILIES: Final[Mapping[Family, Mapping[str, str]]] = {
     Family.TGI: {},
     Family.CUSTOM: {"DG_JIT_CACHE_DIR": "{}/deep_gemm"},
 }
+_KEYED_BY_GPU: Final = frozenset(
+    {"TRITON_CACHE_DIR", "TORCHINDUCTOR_CACHE_DIR", "FLASHINFER_WORKSPACE_BASE", "SGLANG_JIT_CACHE_DIR"}
+)
+"""The caches that are known to keep each kind of GPU apart, as those of vLLM and the drivers do."""
 
 
 def generic_env(source: ModelSource, storage: Storage) -> dict[str, str]:
@@ -98,7 +102,7 @@ def family_env(
 
 
 def compile_directory(runtime: InferenceRuntime) -> str:
-    """Where compiled code is kept. It fits one image on one runtime's kind of accelerator."""
+    """Where compiled code is kept. It fits one image and one runtime."""
     key = hashlib.sha256(runtime.spec.container.image.encode(errors="replace")).hexdigest()[:12]
     return f"{names.COMPILE_CACHE_DIR}/{runtime.name}-{key}"
 
@@ -123,9 +127,13 @@ def _without(env: Mapping[str, str], *dropped: str) -> dict[str, str]:
 def kernel_env(runtime: InferenceRuntime, directory: str) -> dict[str, str]:
     """The variables for a runtime's engine and vendor; empty if they compile nothing."""
     family, vendor = runtime.spec.family, runtime.spec.vendor
-    env = dict(_DRIVERS.get(vendor, {}))
+    env: dict[str, str] = {}
     if family in _PYTORCH_FAMILIES:
         env |= {**_PYTORCH, **_PYTORCH_FAMILIES[family]}
         if vendor is Vendor.NVIDIA:
             env |= _PYTORCH_ON_NVIDIA
+    if runtime.spec.accelerator.node_selector_in:
+        # A Pod can't read its node's labels, so all listed kinds get the same directory.
+        env = {name: value for name, value in env.items() if name in _KEYED_BY_GPU}
+    env = {**_DRIVERS.get(vendor, {}), **env}
     return {name: value.format(directory) for name, value in env.items()}

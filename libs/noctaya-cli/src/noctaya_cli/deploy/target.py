@@ -86,6 +86,7 @@ def read_target(cluster: Reader) -> Target:
         knows_slot_cap=not schema or '"updatePolicy"' in schema,  # both came with 0.10.0
         has_update_policy=not schema or '"updatePolicy"' in schema,
         has_engine_files=not schema or names.ENGINE_FILES_DIR in schema,  # a source has `files` too
+        has_label_lists=not schema or '"nodeSelectorIn"' in schema,
         has_variants=not schema or '"variants"' in schema,
         has_remote_models=not schema or '"remoteModels"' in schema,
         pools=with_node_pools(nodes, _node_pools(cluster, unreadable)),

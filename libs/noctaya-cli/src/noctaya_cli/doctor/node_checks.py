@@ -119,9 +119,9 @@ def _check_selectors(
         )
     }
     for name, runtime in read_runtimes(cluster).items():
-        selector = runtime.spec.accelerator.node_selector
-        late = [label for label in late_labels(selector) if label not in declared]
-        matching = (node for node in nodes if selector.items() <= field(node, "metadata", "labels").items())
+        accelerator = runtime.spec.accelerator
+        late = [label for label in late_labels(accelerator.node_labels) if label not in declared]
+        matching = (node for node in nodes if accelerator.selects(field(node, "metadata", "labels")))
         if late and all(map(autoscalers.of, matching)) and any(demands_of(services, {name: runtime})):
             yield warning(
                 AREA,

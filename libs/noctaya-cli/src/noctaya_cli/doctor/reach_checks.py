@@ -28,9 +28,7 @@ def check_reach(cluster: Reader, services: Sequence[Object], nodes: Sequence[Obj
     tied: set[str] = set()
     for node in read_nodes(nodes):
         able = [(service, runtime) for service, runtime in models if _could_use(node, service, runtime)]
-        suited = [
-            service for service, runtime in able if node.matches(runtime.spec.accelerator.node_selector)
-        ]
+        suited = [service for service, runtime in able if node.matches(runtime.spec.accelerator.node_labels)]
         if able and not suited:
             unselected.append(node.name)
         elif suited and all(_is_tied_elsewhere(service, node, volumes) for service in suited):

@@ -11,12 +11,13 @@ from noctaya_api import names
 from noctaya_api.keep import KeepError, keep_of
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
 from noctaya_core.pod_template.merge import container_of
+from noctaya_core.pod_template.shape import REQUIRED
 from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.cluster.objects import path_of, read_engines
 from noctaya_cli.doctor.key_checks import admits_others, ingress_policies, read_policies
-from noctaya_cli.nodes.offers import read_nodes
+from noctaya_cli.nodes.offers import Pool, read_nodes
 from noctaya_cli.text.status_text import failures_text
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.finding import Finding, good, look, problem, warning
@@ -71,6 +72,16 @@ def _isolation(cluster: Reader, pods: dict[str, Object]) -> Iterator[Finding]:
             yield warning(AREA, what, remedy="Narrow it, or leave this service's Pods out of its selector.")
 
 
+def _selects(pod: Object, node: Pool) -> bool:
+    """Tell whether a node meets a Pod's selector, and the lists of values in its required affinity."""
+    terms = field(pod, "spec", "affinity", "nodeAffinity", REQUIRED).get("nodeSelectorTerms") or [{}]
+    alternatives = (
+        {each["key"]: each["values"] for each in term.get("matchExpressions", ()) if each["operator"] == "In"}
+        for term in terms
+    )
+    return node.matches(field(pod, "spec", "nodeSelector")) and any(map(node.matches, alternatives))
+
+
 def _devices(cluster: Reader, own: dict[str, Object], others: dict[str, Object]) -> Iterator[Finding]:
     users = defaultdict(list)
     for name, pod in own.items():
@@ -78,12 +89,10 @@ def _devices(cluster: Reader, own: dict[str, Object], others: dict[str, Object])
             users[resource].append(name)
     nodes = read_nodes(cluster.items(core_path("nodes"))) if users else ()
     for resource, services in users.items():
-        selectors = [field(own[name], "spec", "nodeSelector") for name in services]
         suitable = [
             node
             for node in nodes
-            if resource in node.accelerators
-            and any(each.items() <= node.labels.items() for each in selectors)
+            if resource in node.accelerators and any(_selects(own[name], node) for name in services)
         ]
         shares = sum(node.accelerators[resource].pods for node in suitable)
         if not shares:
@@ -107,8 +116,7 @@ def _devices(cluster: Reader, own: dict[str, Object], others: dict[str, Object])
         lockless = [
             name
             for name, pod in others.items()
-            if resource in _accelerators(pod)
-            and any(field(pod, "spec", "nodeSelector").items() <= node.labels.items() for node in suitable)
+            if resource in _accelerators(pod) and any(_selects(pod, node) for node in suitable)
         ]
         if lockless:
             yield warning(

@@ -22,6 +22,7 @@ from noctaya_core.cluster.cards import (
 from noctaya_core.engine.description import Device
 
 from noctaya_cli.devices.products import memory_by_name
+from noctaya_cli.models.settings.selector import Selector, values_of
 from noctaya_cli.nodes.autoscaling import Autoscaling, admits, autoscaling_of, lasting_selector
 from noctaya_cli.nodes.labels import ASCEND_MEMORY_LABELS, INSTANCE_TYPE, product_label, read_device
 from noctaya_cli.text.sizes import MIB
@@ -143,16 +144,21 @@ class Pool:
         """Whether an autoscaler is known to add and remove its nodes."""
         return bool(self.autoscaling and not self.autoscaling.is_presumed)
 
-    def matches(self, selector: Mapping[str, str]) -> bool:
+    def matches(self, selector: Selector) -> bool:
         """Tell whether a node has these labels, or may come with them."""
-        if not (self.is_coming and self.autoscaling):
-            return selector.items() <= self.labels.items()
-        requirements = self.autoscaling.requirements
-        named = {each["key"] for each in requirements}
-        return admits(requirements, selector) and all(
-            self.labels[key] == value if key in self.labels else key in named or _WELL_KNOWN.fullmatch(key)
-            for key, value in selector.items()
+        return all(
+            any(self._may_have(key, value) for value in values_of(wanted)) for key, wanted in selector.items()
         )
+
+    def _may_have(self, key: str, value: str) -> bool:
+        if not (self.is_coming and self.autoscaling):
+            return self.labels.get(key) == value
+        requirements = self.autoscaling.requirements
+        if not admits(requirements, {key: value}):
+            return False
+        if key in self.labels:
+            return self.labels[key] == value
+        return any(each["key"] == key for each in requirements) or bool(_WELL_KNOWN.fullmatch(key))
 
     def untolerated(self, tolerations: Iterable[Mapping[str, Any]]) -> list[str]:
         """The keys of the taints that keep a Pod with these tolerations away."""

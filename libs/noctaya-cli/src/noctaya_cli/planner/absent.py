@@ -5,9 +5,14 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.models.settings.selector import Selector, first_labels
 from noctaya_cli.nodes.autoscaling import NODE_POOL, Autoscaling, autoscaling_of
 from noctaya_cli.nodes.node_pools import described_node
 from noctaya_cli.nodes.offers import Pool, vendor_of
+from noctaya_cli.planner.gpu_lists import (
+    alternatives,
+    names_card,
+)
 from noctaya_cli.planner.rented import where_advice
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import KARPENTER_POOLS, Engine, Target
@@ -27,7 +32,7 @@ def with_absent_nodes(
     engines = [
         _assumed(each, target)
         if not each.pools and (hidden or _is_described(each, spec, target, former))
-        else each
+        else _with_absent_kinds(each, target)
         for each in engines
     ]
     if spec.accelerator_memory and spec.accelerators != 0:
@@ -52,8 +57,8 @@ def with_absent_nodes(
     return [replace(each, pools=tuple(_widened(pool, spec) for pool in each.pools)) for each in engines]
 
 
-def _selector(engine: Engine) -> dict[str, str]:
-    return dict(engine.runtime.spec.accelerator.node_selector)
+def _selector(engine: Engine) -> Selector:
+    return engine.runtime.spec.accelerator.node_labels
 
 
 def _stays(engine: Engine, former: str) -> bool:
@@ -61,13 +66,31 @@ def _stays(engine: Engine, former: str) -> bool:
 
 
 def _assumed(engine: Engine, target: Target) -> Engine:
-    selector = _selector(engine)
+    selectors = [*alternatives(_selector(engine)).values()] or [_selector(engine)]
+    nodes = (_absent_node(first_labels(each), engine, target) for each in selectors)
+    return replace(engine, pools=tuple(nodes), assumed=True)
+
+
+def _with_absent_kinds(engine: Engine, target: Target) -> Engine:
+    """Add a node for each listed card that has none now, since the model must fit that card too."""
+    if not (engine.pools and engine.resource):
+        return engine
+    nodes = (
+        _absent_node(first_labels(each), engine, target)
+        for each in alternatives(_selector(engine)).values()
+        if names_card(each, engine.resource) and not any(pool.matches(each) for pool in engine.pools)
+    )
+    # Among nodes that stay, it is away for maintenance or yet to be bought.
+    absent = (node if engine.is_rented else replace(node, autoscaling=None) for node in nodes)
+    return replace(engine, pools=(*engine.pools, *absent))
+
+
+def _absent_node(selector: dict[str, str], engine: Engine, target: Target) -> Pool:
     # A pool that is known to be empty can only be filled by an autoscaler.
     rules = Autoscaling(node_pool=selector.get(NODE_POOL, ""))
     is_hidden = "nodes" in target.unreadable
     node = described_node(selector, engine.resource)
-    node = replace(node, autoscaling=autoscaling_of(selector) if is_hidden else rules)
-    return replace(engine, pools=(node,), assumed=True)
+    return replace(node, autoscaling=autoscaling_of(selector) if is_hidden else rules)
 
 
 def _is_described(engine: Engine, spec: ModelSpec, target: Target, former: str) -> bool:
@@ -76,11 +99,11 @@ def _is_described(engine: Engine, spec: ModelSpec, target: Target, former: str) 
     reached = [pool for pool in target.pools if pool.matches(selector)]
     if any(resource in pool.accelerators or not (resource and pool.is_coming) for pool in reached):
         return False  # its nodes are known, and don't suit
-    has_card = bool(resource and described_node(selector, resource).accelerators[resource].memory)
+    has_card = bool(resource and names_card(selector, resource))
     if spec.node_selector and selector == spec.selector:
         return has_card or not resource or bool(spec.accelerators)
     is_deleted = NODE_POOL in selector and not reached and KARPENTER_POOLS not in target.unreadable
-    if engine.manifest or is_deleted or not autoscaling_of(selector):
+    if engine.manifest or is_deleted or not autoscaling_of(first_labels(selector)):
         return False
     # A model doesn't move to CPUs because its pool happens to be empty.
     return has_card or _stays(engine, former)

@@ -30,6 +30,9 @@ from noctaya_cli.planner.engines import (
     taint_advice,
 )
 from noctaya_cli.planner.families import either
+from noctaya_cli.planner.gpu_lists import (
+    count_advice,
+)
 from noctaya_cli.planner.images import default_image
 from noctaya_cli.planner.notes import STAYS_ON_CPUS, hardware_text
 from noctaya_cli.planner.placement import Placement, place, placements, room_order
@@ -153,7 +156,8 @@ def _best_on_cluster(
         or _best(candidates, list(models))
     )
     if best is None:
-        raise OptionError(_refusal(spec, models, target, engines, candidates))
+        refusal = _refusal(spec, models, target, engines, candidates)
+        raise OptionError("\n".join((refusal, *count_advice(engines))))
     if 0 < (room := best.device_memory if best.count else best.pool.memory) < spec.memory:
         where = "an accelerator" if best.count else "the largest node"
         raise OptionError(f"`memory` is {size_text(spec.memory)}, but {where} has {size_text(room)}")
@@ -324,6 +328,9 @@ def _nowhere(
     counts = [
         node.accelerators[each.resource].count for each in engines if each.resource for node in each.pools
     ]
+    if any(count_advice(engines)) and spec.accelerators != 0:
+        yield "not every listed kind of node has that many accelerators for one Pod"
+        return
     if counts and spec.accelerators != 0:
         yield f"no suitable node has that many accelerators for one Pod; the most is {max(counts)}"
         return

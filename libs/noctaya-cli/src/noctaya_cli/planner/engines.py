@@ -18,7 +18,7 @@ from noctaya_core.standby.plan import memory_flag
 from noctaya_cli.errors import OptionError
 from noctaya_cli.machine.builds import build_problems, usable_cards
 from noctaya_cli.manifests.runtimes import health_of, installed_runtime, runtime_manifest
-from noctaya_cli.models.settings.selector import parse_toleration
+from noctaya_cli.models.settings.selector import Selector, lists_in, parse_toleration, values_of
 from noctaya_cli.nodes.autoscaling import late_labels
 from noctaya_cli.nodes.labels import NVIDIA_GPU
 from noctaya_cli.nodes.node_pools import described_node
@@ -28,8 +28,14 @@ from noctaya_cli.planner.arguments import without
 from noctaya_cli.planner.ascend import ascend_arguments, check_image, suits_hardware
 from noctaya_cli.planner.drivers import library_variables
 from noctaya_cli.planner.families import either
+from noctaya_cli.planner.gpu_lists import (
+    alternatives,
+    check_lists,
+    kinds_for,
+    unseen_notes,
+)
 from noctaya_cli.planner.images import default_image
-from noctaya_cli.planner.kinds import kinds_of, runtime_name
+from noctaya_cli.planner.kinds import runtime_name
 from noctaya_cli.planner.namespace_rules import admitted_engines
 from noctaya_cli.planner.rented import blocking_labels
 from noctaya_cli.planner.schedulers import asked_scheduler, has_scheduler
@@ -87,6 +93,7 @@ def find_engines(
 
     `former` names the model's runtime until now.
     """
+    check_lists(spec, target)
     if spec.runtime:
         engines = [_with_pools(_named_engine(spec, target, families), target, lenient=True)]
     else:
@@ -217,7 +224,7 @@ def _with_pools(engine: Engine, target: Target, *, lenient: bool = False) -> Eng
         pool
         for pool in target.pools
         if _has_devices_for(pool, engine)
-        and pool.matches(accelerator.node_selector)
+        and pool.matches(accelerator.node_labels)
         and not pool.untolerated(tolerated)
     )
     return replace(engine, pools=tuple(suitable))
@@ -227,11 +234,12 @@ def _has_devices_for(pool: Pool, engine: Engine) -> bool:
     """Tell whether a pool has an engine's accelerators. No GPU is rented unasked for an engine on CPUs."""
     if engine.resource:
         return engine.resource in pool.accelerators
-    return bool(engine.runtime.spec.accelerator.node_selector) or not (pool.is_coming and pool.accelerators)
+    return bool(engine.runtime.spec.accelerator.node_labels) or not (pool.is_coming and pool.accelerators)
 
 
 def _with_notes(engine: Engine, spec: ModelSpec, target: Target) -> Engine:
     notes = [note("access", text) for text in access_notes(engine, spec, target)]
+    notes += unseen_notes(engine)
     if target.is_restricted and engine.manifest:
         notes.append(
             note("rules", "the namespace enforces Pod Security restricted, so the engine runs without root")
@@ -317,8 +325,8 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
     assumed = f"{NVIDIA_GPU}.shared" if spec.standby else NVIDIA_GPU
     selector = spec.selector
     named = [pool for pool in target.pools if pool.matches(selector)]
-    absent = replace(described_node(selector, assumed).accelerators[assumed], selector={})
-    hardware = kinds_of(named) or [(absent, [])]
+    absent = replace(described_node(_single_values(selector), assumed).accelerators[assumed], selector={})
+    hardware = kinds_for(selector, _without_reserved(named, selector)) or [(absent, [])]
     for_cpus = named if selector and all(pool.taints for pool in named) else []
     for family in families:
         own = _own_settings(spec, family)
@@ -338,7 +346,7 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
                 card = accelerator.selector if accelerator else {}
                 # The user's pool may scale although nothing on its nodes says so.
                 card = {} if len(hardware) == 1 and late_labels(card) else card
-                fields.setdefault("accelerator", {})["nodeSelector"] = {**card, **selector}
+                fields["accelerator"] = _with_selector(fields.get("accelerator", {}), {**card, **selector})
             if scheduler := own[SCHEDULER_LABEL]:
                 fields.setdefault("accelerator", {})["scheduler"] = scheduler
             if tolerated := tolerations(spec, target, resource, nodes):
@@ -366,6 +374,24 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
                     "metadata": {"name": name, **labels},
                     "spec": fields,
                 }
+
+
+def _single_values(selector: Selector) -> dict[str, str]:
+    return {key: value for key, value in selector.items() if isinstance(value, str)}
+
+
+def _with_selector(accelerator: Object, selector: Selector) -> Object:
+    fields = accelerator | {"nodeSelector": _single_values(selector), "nodeSelectorIn": lists_in(selector)}
+    return {name: value for name, value in fields.items() if value}
+
+
+def _without_reserved(pools: list[Pool], selector: Selector) -> list[Pool]:
+    """Leave out reserved NodePools that a list doesn't need, since its runtime would tolerate them all."""
+    if not (listed := alternatives(selector).values()):
+        return pools
+    free = [pool for pool in pools if pool.accelerators and not reserving_taints(pool)]
+    lacking = [each for each in listed if not any(pool.matches(each) for pool in free)]
+    return [pool for pool in pools if not pool.is_coming or pool in free or any(map(pool.matches, lacking))]
 
 
 def _new_spec(family: Family, accelerator: Accelerator | None, image: str, registry: str) -> Object | None:
@@ -455,7 +481,10 @@ def meets_options(runtime: InferenceRuntime, spec: ModelSpec) -> bool:
 
 
 def _has_selector(runtime: InferenceRuntime, spec: ModelSpec) -> bool:
-    return spec.selector.items() <= runtime.spec.accelerator.node_selector.items()
+    own = runtime.spec.accelerator.node_labels
+    return all(
+        set(values_of(own.get(key, []))) == set(values_of(each)) for key, each in spec.selector.items()
+    )
 
 
 def access_notes(engine: Engine, spec: ModelSpec, target: Target) -> Iterator[str]:
@@ -481,7 +510,7 @@ def access_notes(engine: Engine, spec: ModelSpec, target: Target) -> Iterator[st
             f"no label marks the nodes with this {resource}, so the new runtime keeps downloads and engines "
             f"on {host}; to use others, change its spec.accelerator.nodeSelector"
         )
-    if own.device_class_name and not own.node_selector and len(nodes) < len(target.pools):
+    if own.device_class_name and not own.node_labels and len(nodes) < len(target.pools):
         yield (
             f"the weights may be downloaded to a node without {resource}; if the model doesn't start, set "
             f"spec.accelerator.nodeSelector of the runtime {runtime.name}"
@@ -509,7 +538,7 @@ def access_notes(engine: Engine, spec: ModelSpec, target: Target) -> Iterator[st
             f"on {needy} the new runtime gets the runtime class {NVIDIA_CLASS}; if the operator has "
             f"podTemplates.allow=none, give --runtime-class {NO_RUNTIME_CLASS}"
         )
-        if not runtime.spec.accelerator.node_selector and len(nodes) < len(target.pools):
+        if not runtime.spec.accelerator.node_labels and len(nodes) < len(target.pools):
             yield (
                 "the download has that class too, and no label keeps it on a GPU node; if it doesn't start, "
                 "set the runtime's spec.accelerator.nodeSelector"

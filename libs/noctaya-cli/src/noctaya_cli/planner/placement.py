@@ -24,6 +24,9 @@ from noctaya_cli.models.settings.kinds import WHOLE_CONTEXT
 from noctaya_cli.nodes.offers import Accelerator, Pool
 from noctaya_cli.planner import standby
 from noctaya_cli.planner.arguments import without
+from noctaya_cli.planner.gpu_lists import (
+    pools_by_value,
+)
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Target
 from noctaya_cli.text.notes import Note, note, warning
@@ -317,7 +320,8 @@ def _for_each_count(spec: ModelSpec, model: Model, engine: Engine, target: Targe
         # Two shares may be of one card, so a model gets several only if the user asks.
         return max(accelerator.count, accelerator.sliced_cards) if asked else 1
 
-    most = min(max(map(available, engine.pools)), _MOST_ACCELERATORS)
+    listed = [pools for pools in pools_by_value(engine).values() if pools]
+    most = min(_MOST_ACCELERATORS, *(max(map(available, pools)) for pools in (engine.pools, *listed)))
     if asked and asked > most:
         return
     for count in [asked] if asked else device_counts(model, engine.traits, most):
@@ -327,12 +331,43 @@ def _for_each_count(spec: ModelSpec, model: Model, engine: Engine, target: Targe
             if available(pool) >= count:
                 accelerator = pool.accelerators[engine.resource]
                 kinds.setdefault((accelerator.device(), accelerator.shares, pool.is_coming), []).append(pool)
-        each_kind = (_on_one_of(pools, spec, model, engine, target, count=count) for pools in kinds.values())
+        each_kind = [_on_one_of(pools, spec, model, engine, target, count=count) for pools in kinds.values()]
         worst = min(each_kind, key=lambda each: (not each.fits_in_ram, room_order(each), each.pool.name))
+        if listed:
+            worst = _on_any_of(sorted(each_kind, key=room_order), model, target)
         if engine.shares_memory:
             whole = place(spec, model, engine, worst.pool, target, count=count, unshared=True)
             worst = replace(worst, unshared=whole)
         yield worst
+
+
+def _on_any_of(kinds: Sequence[Placement], model: Model, target: Target) -> Placement:
+    """Make one placement that suits all kinds: on the oldest card, with the least memory and CPUs of any."""
+    if unusable := next((each for each in kinds if not each.is_usable), None):
+        return unusable
+    least = min(kinds, key=lambda each: each.device_memory)
+    engine = least.engine
+    pools = [each.pool for each in (least, *kinds)]
+    cards = [pool.accelerators[engine.resource] for pool in pools]
+    card = cards[0]
+    oldest = min((each for each in cards if each.capability), key=lambda each: each.capability, default=card)
+    if oldest.memory != card.memory:
+        card = replace(card, memory_source=f"the listed {card.product or 'card with the least'}")
+    card = replace(card, product=oldest.product, capability=oldest.capability)
+    weakest = replace(
+        least.pool,
+        cpu=min((pool.cpu for pool in pools if pool.cpu), default=0),
+        memory=min((pool.memory for pool in pools if pool.memory), default=0),
+        accelerators={engine.resource: card},
+    )
+    placed = place(least.spec, model, engine, weakest, target, count=least.count)
+
+    # An engine may take larger buffers on a newer card.
+    shortest = min(each.fit.context for each in kinds)
+    if placed.is_usable and shortest < placed.fit.context:
+        limited = replace(least.spec, context_length=shortest)
+        placed = replace(place(limited, model, engine, weakest, target, count=least.count), spec=least.spec)
+    return placed
 
 
 def _on_one_of(

@@ -28,7 +28,7 @@ def where_advice(spec: ModelSpec) -> Iterator[str]:
 
 def blocking_labels(engine: Engine, target: Target) -> list[str]:
     """List the keys in a runtime's selector with which no autoscaler would add a node for its Pods."""
-    selector = engine.runtime.spec.accelerator.node_selector
+    selector = engine.runtime.spec.accelerator.node_labels
     reached = [pool for pool in target.pools if pool.matches(selector)]
     if any(pool.is_coming or not pool.autoscaling for pool in reached):
         return []  # a NodePool promises these labels, or the node stays
@@ -41,7 +41,7 @@ def blocked_notes(engine: Engine, spec: ModelSpec, target: Target) -> Iterator[N
     if not (keys := blocking_labels(engine, target) or asked):
         return
     text = f"the runtime {engine.runtime.name} selects by {' and '.join(keys)}, which only a running node has"
-    selector = engine.runtime.spec.accelerator.node_selector
+    selector = engine.runtime.spec.accelerator.node_labels
     devices = (pool.accelerators.get(engine.resource) for pool in target.pools if pool.matches(selector))
     better = next((selector_text(each.selector) for each in devices if each and each.selector), "")
     remedy = f"deploy with {spec.option('nodeSelector')} {better or 'and a label of the pool itself'}"
@@ -81,7 +81,7 @@ def any_card_notes(engine: Engine, spec: ModelSpec) -> Iterator[Note]:
     is_open = engine.assumed or any(
         pool.autoscaling and NODE_POOL not in pool.labels for pool in engine.pools
     )
-    if engine.resource and is_open and not engine.runtime.spec.accelerator.node_selector:
+    if engine.resource and is_open and not engine.runtime.spec.accelerator.node_labels:
         yield warning(
             "any-card",
             f"the runtime {engine.runtime.name} selects no nodes, so the model may get any GPU, however "
@@ -92,13 +92,13 @@ def any_card_notes(engine: Engine, spec: ModelSpec) -> Iterator[Note]:
 def rented_notes(engine: Engine, service: Object, target: Target, *, has_download: bool) -> Iterator[Note]:
     """Say where a model's node comes from, how long it is paid for, and what may keep it away."""
     accelerator = engine.runtime.spec.accelerator
-    if not (engine.is_rented and (engine.resource or accelerator.node_selector)):
+    if not (engine.is_rented and (engine.resource or accelerator.node_labels)):
         return
     rules = list(
         {pool.autoscaling.node_pool: pool.autoscaling for pool in engine.pools if pool.autoscaling}.values()
     )
-    if accelerator.node_selector:
-        yield Note(Level.CHOICE, "nodes", selector_text(accelerator.node_selector))
+    if accelerator.node_labels:
+        yield Note(Level.CHOICE, "nodes", selector_text(accelerator.node_labels))
     cost = _cost_note(rules, scaling := service["spec"]["scaling"])
     if not scaling["min"] or cost.level is Level.WARNING:
         yield cost

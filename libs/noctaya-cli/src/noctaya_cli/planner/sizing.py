@@ -96,7 +96,7 @@ def stand_in(service: Object, others: Iterable[Placement], target: Target) -> Pl
             engine
             and other.unshared
             and engine.resource == other.engine.resource
-            and other.pool.matches(engine.runtime.spec.accelerator.node_selector)
+            and other.pool.matches(engine.runtime.spec.accelerator.node_labels)
         ):
             own = as_stored(replace(other, count=count, model=replace(other.model, task=task)), service)
             return own if own.size else None

@@ -21,7 +21,7 @@ from noctaya_cli.models.settings.declared import (
     Settings,
     setting_of,
 )
-from noctaya_cli.models.settings.selector import labels_of, merged_labels
+from noctaya_cli.models.settings.selector import Selector, merged_labels, parse_selector
 from noctaya_cli.models.settings.variant import VariantSetting
 from noctaya_cli.text.amounts import duration_text
 from noctaya_cli.text.notes import Note
@@ -125,9 +125,9 @@ class ModelSpec(Settings):
         return {adapter_claim(each.adapter): Path(each.adapter) for each in self.variants if each.is_local}
 
     @property
-    def selector(self) -> dict[str, str]:
+    def selector(self) -> Selector:
         """The labels that its nodes must have."""
-        return labels_of(self.node_selector)
+        return parse_selector(self.node_selector)
 
     @property
     def common_labels(self) -> dict[str, str]:

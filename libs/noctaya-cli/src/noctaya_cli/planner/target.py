@@ -89,7 +89,7 @@ class Engine:
     """Whether that runtime is made from one of the cluster's, and not from an example."""
     pools: tuple[Pool, ...] = ()
     assumed: bool = False
-    """Whether the only pool is one that the user's options describe."""
+    """Whether it has only pools that the user's options describe."""
     shares_memory: bool = False
     """Whether the model can get a part of a device by its size."""
     notes: tuple[Note, ...] = ()
@@ -221,6 +221,8 @@ class Target:
     """Whether the CRDs have runtime.files."""
     has_variants: bool = True
     """Whether the CRDs have spec.variants."""
+    has_label_lists: bool = True
+    """Whether the CRDs have accelerator.nodeSelectorIn."""
     has_concurrency: bool = True
     """Whether the CRDs have scaling.concurrency and endpoint.overflowAfter."""
     knows_spare_slots: bool = True

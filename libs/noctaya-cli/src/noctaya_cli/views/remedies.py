@@ -283,8 +283,9 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     WaitCause.NODE_LAUNCH_FAILED: Remedy(
         "The autoscaler asked for a node, and the cloud did not deliver it.",
-        "Check your cloud's GPU quota. If the cloud has no capacity, allow more instance types or zones in "
-        "the pool. The autoscaler keeps trying.",
+        "Check your cloud's GPU quota. If the cloud has no capacity, deploy the model with a list of GPU "
+        "kinds in `nodeSelector`, and with `--cache-copies 2` for another zone. The pool must allow them "
+        "too. The autoscaler keeps trying.",
     ),
     WaitCause.NO_MATCHING_POOL: Remedy(
         "No pool of the autoscaler can make a node that suits the Pod.",

@@ -64,12 +64,12 @@ class SeenEvent(NamedTuple):
 
 
 def signs_of(
-    events: Iterable[SeenEvent], *, old_nodes: Collection[str] = (), pool: str = ""
+    events: Iterable[SeenEvent], *, old_nodes: Collection[str] = (), pools: Collection[str] = ()
 ) -> Iterator[Sign]:
     """Read the autoscalers' Events.
 
     Karpenter also nominates `old_nodes`, which are not coming. It also reports the limits of other NodePools
-    than the `pool` that the Pod selects.
+    than the `pools` that the Pod selects.
     """
     for reason, note, first, last in events:
         if reason == "Nominated" and "nodeclaim/" in note:
@@ -90,11 +90,11 @@ def signs_of(
             if "matchFields is not supported" in note:
                 continue  # the Pod names its nodes, so no pool was considered
             parts = note.removeprefix(_KARPENTER_REFUSAL).split("; ")
-            parts = [part for part in parts if not pool or set(_LIMITED_POOL.findall(part)) <= {pool}]
+            parts = [part for part in parts if not pools or set(_LIMITED_POOL.findall(part)) <= set(pools)]
             cause = _cause_of("; ".join(parts))
             # The other parts are about pools that come less close, and would bury the cause.
             deciding = sorted(part for part in parts if _cause_of(part) is cause)
-            detail = "; ".join(deciding) or f"the NodePool {pool} is missing or not ready"
+            detail = "; ".join(deciding) or f"the NodePool {' or '.join(pools)} is missing or not ready"
             yield Sign(cause, f"Karpenter: {detail}", first, last)
 
 

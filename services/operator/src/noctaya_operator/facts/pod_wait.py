@@ -42,7 +42,7 @@ from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.plan.turns import Shortage
 from noctaya_operator.render.backend import BEFORE_START
 from noctaya_operator.room.claims import awaits_claim
-from noctaya_operator.room.placement import can_run
+from noctaya_operator.room.placement import can_run, required_values
 from noctaya_operator.room.pods import describe
 from noctaya_operator.room.requests import KUEUE_QUEUE, accelerators_of, gates_of, reported_short
 from noctaya_operator.room.shares import most_for_one_pod
@@ -242,8 +242,8 @@ def signs_for(
 ) -> list[Sign]:
     """Collect the signs in a Pod's Events and in new nodes. `labels` mark nodes with the vendor's cards."""
     old = {key_of(node).name for node in nodes if _is_old(node, now)}
-    pool = (pod["spec"].get("nodeSelector") or {}).get("karpenter.sh/nodepool", "")
-    signs = list(signs_of(events, old_nodes=old, pool=pool))
+    pools = required_values(pod["spec"], "karpenter.sh/nodepool")
+    signs = list(signs_of(events, old_nodes=old, pools=pools))
     # A new node has taints until it is set up.
     for node in _without_plugin(pod["spec"] | _ANY_TAINT, nodes, labels):
         if (name := key_of(node).name) not in old:

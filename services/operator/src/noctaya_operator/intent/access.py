@@ -39,6 +39,7 @@ _GUARDING_FIELDS: Final = (
 )
 _CONFINING_FIELDS: Final = (
     "nodeSelector",
+    "nodeSelectorIn",
     "nodeName",
     "affinity",
     "scheduler",

@@ -78,7 +78,7 @@ def keep_running_template(desired: Object, live: Object | None, plan: ServicePla
     for candidate in (desired, running, _with_running_amounts(running, live, plan)):
         if pod_hash(candidate) == stored_pod_hash(live):
             return candidate
-    if template_sources(desired) or template_sources(live):
+    if template_sources(desired) or template_sources(live) or plan.runtime.spec.accelerator.node_selector_in:
         return desired
     if "enableServiceLinks" not in template["spec"]:
         _restore_0_5_drain(kept["spec"], template["spec"])

@@ -23,6 +23,7 @@ from noctaya_operator.render.adapters import (
     source_mounts,
     with_one_volume_per_claim,
 )
+from noctaya_operator.render.affinity import on_ordinary_nodes
 from noctaya_operator.render.backend import beside_the_weights
 from noctaya_operator.render.metadata import backend_selector, manifest
 from noctaya_operator.render.order import customized_job
@@ -57,8 +58,7 @@ def render_adapter_job(plan: ServicePlan, base: Base, batch: Batch) -> Object:
         pod["affinity"] = beside_the_weights(plan) | pod.get("affinity", {})
     elif plan.cache is None:
         # A check is no reason to rent an accelerator.
-        pod.pop("nodeSelector", None)
-        pod.pop("tolerations", None)
+        pod = on_ordinary_nodes(pod)
     job = manifest(
         plan.names.adapter_job,
         labels=backend_selector(plan),

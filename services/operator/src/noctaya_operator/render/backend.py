@@ -33,6 +33,7 @@ from noctaya_operator.plan.prewarm import Prewarm, Way, mentions
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
 from noctaya_operator.render.adapters import with_adapters
+from noctaya_operator.render.affinity import on_labels, with_affinity
 from noctaya_operator.render.engine_trust import with_hub_trust
 from noctaya_operator.render.metadata import backend_selector, manifest, service_port
 from noctaya_operator.render.pod_parts import (
@@ -171,10 +172,10 @@ def _pod(plan: ServicePlan) -> Object:
     if (claim := plan.device_claim) is not None:
         pod["resourceClaims"] = [{"name": CLAIM_NAME, "resourceClaimTemplateName": claim.template.key.name}]
         pod |= non_empty(tolerations=[*pod.get("tolerations", ()), *device_tolerations(plan.runtime)])
-    if plan.kept_on_one_node:
-        pod["affinity"] = beside_the_weights(plan)
     if plan.node:
-        pod["affinity"] = on_node(plan.node)
+        pod = with_affinity(pod, on_node(plan.node))
+    elif plan.kept_on_one_node:
+        pod = with_affinity(pod, beside_the_weights(plan))
     if plan.prewarm is not None and plan.prewarm.waited_for:
         pod["initContainers"] = [_wait_for_prewarm(plan, plan.prewarm)]
     volumes = list(_volumes(plan))
@@ -192,6 +193,7 @@ def placement(plan: ServicePlan, *, has_our_image: bool = True) -> Object:
     accelerator = plan.runtime.spec.accelerator
     pod = non_empty(
         nodeSelector=accelerator.node_selector,
+        affinity=on_labels(accelerator.node_selector_in),
         tolerations=[toleration.manifest() for toleration in accelerator.tolerations],
         schedulerName=accelerator.scheduler_name,
     )

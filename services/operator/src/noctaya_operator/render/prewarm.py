@@ -18,6 +18,7 @@ from noctaya_operator.plan.hashes import data_hash, spec_hash
 from noctaya_operator.plan.prewarm import DownloadSite, Prewarm
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
+from noctaya_operator.render.affinity import on_labels, on_ordinary_nodes, with_affinity
 from noctaya_operator.render.agent_containers import (
     SCRATCH,
     agent,
@@ -160,9 +161,7 @@ def weights_hash(plan: ServicePlan, prewarm: Prewarm) -> str:
 def _resolving_pod(plan: ServicePlan, prewarm: Prewarm) -> Object:
     """Render a Pod for any ordinary node. If it tolerated the engine's nodes, Karpenter might rent one."""
     pod = job_pod(plan, security.restricted_pod(), restarts=not prewarm.staged)
-    pod.pop("nodeSelector", None)
-    pod.pop("tolerations", None)
-    return pod | non_empty(
+    return on_ordinary_nodes(pod) | non_empty(
         initContainers=login_containers(plan, prewarm.secret) if prewarm.staged else [],
         containers=[resolver(plan, prewarm)],
         volumes=[{"name": SCRATCH, "emptyDir": {}}, *secret_volumes(prewarm)],
@@ -176,14 +175,14 @@ def pod_at_cache(plan: ServicePlan) -> Object:
     if tolerations := device_tolerations(plan.runtime):
         pod["tolerations"] = [*pod.get("tolerations", ()), *tolerations]
     if plan.cache is not None and plan.cache.one_node:
-        pod["affinity"] = beside_the_weights(plan, for_job=True)
+        pod = with_affinity(pod, beside_the_weights(plan, for_job=True))
     site = plan.download_site
     if site is not None and site.nodes:
-        pod["affinity"] = pod.get("affinity", {}) | on_node(*site.nodes)
+        pod = with_affinity(pod, on_node(*site.nodes))
     elif site is not None and site.instance_types:
-        pod["affinity"] = pod.get("affinity", {}) | _on_instance_types(site.instance_types)
+        pod = with_affinity(pod, on_labels({INSTANCE_TYPE: site.instance_types}))
     elif site is None and (preference := _near_accelerators(plan)):
-        pod["affinity"] = pod.get("affinity", {}) | preference
+        pod = with_affinity(pod, preference)
     return pod
 
 
@@ -238,11 +237,6 @@ def _recorded(site: DownloadSite) -> str:
     return f"{INSTANCE_TYPE}={','.join(site.instance_types)}" if site.instance_types else " ".join(site.nodes)
 
 
-def _on_instance_types(types: tuple[str, ...]) -> Object:
-    term = {"matchExpressions": [{"key": INSTANCE_TYPE, "operator": "In", "values": list(types)}]}
-    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
-
-
 def _near_accelerators(plan: ServicePlan) -> Object:
     """A preference for nodes with accelerators, where neither the runtime nor a site selects nodes.
 
@@ -250,7 +244,7 @@ def _near_accelerators(plan: ServicePlan) -> Object:
     """
     labels = ACCELERATOR_LABELS.get(plan.runtime.spec.vendor)
     local = plan.cache is not None and (plan.cache.one_node or plan.cache.host_path)
-    if not local or not labels or plan.runtime.spec.accelerator.node_selector:
+    if not local or not labels or plan.runtime.spec.accelerator.node_labels:
         return {}
     terms = [
         {"weight": 100, "preference": {"matchExpressions": [{"key": label, "operator": "Exists"}]}}

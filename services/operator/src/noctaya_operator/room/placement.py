@@ -43,6 +43,22 @@ def runs_like(pod: Mapping[str, Any], node: str, other: Mapping[str, Any]) -> bo
     )
 
 
+def required_values(pod: Mapping[str, Any], label: str) -> list[str]:
+    """List the values of a label that a Pod spec names for its node; empty if it may take others too."""
+    if value := (pod.get("nodeSelector") or {}).get(label):
+        return [value]
+    values: set[str] = set()
+    for term in _node_terms(pod):
+        expressions = term.get("matchExpressions") or ()
+        lists = [
+            set(each["values"]) for each in expressions if (each["key"], each["operator"]) == (label, "In")
+        ]
+        if not lists:
+            return []
+        values |= set.intersection(*lists)
+    return sorted(values)
+
+
 def _node_terms(pod: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """The alternatives of a Pod's required node affinity; one without requirements when it has none."""
     affinity = (pod.get("affinity") or {}).get("nodeAffinity") or {}

@@ -58,6 +58,7 @@ MEANINGFUL: dict[str, list[Any]] = {
     ],
     "accelerator.resourceName": [GPU],
     "accelerator.nodeSelector": [{"pool": "gpu"}],
+    "accelerator.nodeSelectorIn": [{"kubernetes.io/hostname": ["gpu-1", "gpu-2", "gpu-3"]}],
     "accelerator.scheduler.queue": ["team"],
     "podTemplate": [
         mounting(configMap={"name": "templates"}),

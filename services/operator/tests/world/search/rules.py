@@ -264,6 +264,7 @@ def edit_took_access_away(case: Case) -> bool:
     """A rollback must not bring back a Secret, a privilege or a placement that an edit has taken away."""
     confining = (
         "accelerator.nodeSelector",
+        "accelerator.nodeSelectorIn",
         "accelerator.scheduler",
         "accelerator.tolerations",
         "podSecurity",

@@ -332,6 +332,12 @@ _ACCESS = [
         )
     ),
     Incident(
+        "confined to absent kinds",
+        runtime({"accelerator.nodeSelectorIn": {"card": ["l4", "a10g"]}}),
+        cause="node",
+        unanswered=_NO_WAY_BACK,
+    ),
+    Incident(
         "confined to no node",
         runtime({"accelerator.nodeSelector": {"pool": "none"}}),
         cause="node",

@@ -308,11 +308,12 @@ class Settings:
             "nodeSelector",
             "On a cluster: the labels of the nodes to run on. A model's labels replace those under defaults.",
             manual="the labels of [the nodes to run on](rented-nodes.md#naming-a-pool), such as `{pool: "
-            "gpu}`; a model's labels replace those of `defaults`",
+            "gpu}`; a value may be [a list](rented-nodes.md#several-kinds-of-gpu); "
+            "a model's labels replace those of `defaults`",
             default="`--node-selector`, or any nodes",
             is_cluster_only=True,
         ),
-        deploy=Flag("Run on nodes with this label; may be repeated."),
+        deploy=Flag("Run on nodes with this label, or with any of 'KEY in (A,B)'; may be repeated."),
         dropped="the nodes are chosen anew",
     )
     accelerator_memory: int = setting(

@@ -30,6 +30,7 @@ WHOLE_CONTEXT: Final = -1
 _OFF: Final = frozenset({"false", "off", "no", "never", "none"})
 _NUMBER: Final = r"[0-9]{1,9}(\.[0-9]{1,9})?"
 _SCALAR: Final = {"type": ["string", "number", "boolean"]}
+_ONE_OR_MORE: Final = {"type": [*_SCALAR["type"], "array"], "items": _SCALAR, "minItems": 1}
 _PAIRS: Final = {"type": ["object", "array", "string"], "additionalProperties": _SCALAR}
 _TASK_WORDS: Final = {
     "chat": Task.GENERATE,
@@ -247,9 +248,9 @@ def _variables(value: Any) -> Mapping[str, str]:
 
 
 def _labels(value: Any) -> str:
-    from noctaya_cli.models.settings.selector import labels_of, selector_text
+    from noctaya_cli.models.settings.selector import parse_selector, selector_text
 
-    return selector_text(labels_of(value))
+    return selector_text(parse_selector(value))
 
 
 def _common_labels(value: Any) -> str:
@@ -310,8 +311,8 @@ REQUESTS: Final = number(
 )
 WORDS: Final = Kind(_words, "ARGUMENT", {"type": ["array", "string"], "items": _SCALAR, "default": []})
 VARIABLES: Final = Kind(_variables, "NAME=VALUE", _PAIRS, may_repeat=True)
-LABELS: Final = Kind(_labels, "KEY=VALUE", _PAIRS, may_repeat=True)
-"""As KEY=VALUE, sorted and separated by commas."""
-COMMON_LABELS: Final = LABELS._replace(parse=_common_labels)
+LABELS: Final = Kind(_labels, "KEY=VALUE", _PAIRS | {"additionalProperties": _ONE_OR_MORE}, may_repeat=True)
+"""As KEY=VALUE or `KEY in (A,B)`, sorted and separated by commas."""
+COMMON_LABELS: Final = Kind(_common_labels, "KEY=VALUE", _PAIRS, may_repeat=True)
 TAINTS: Final = Kind(_taints, "KEY[=VALUE]", may_repeat=True)
 """As `kubectl taint` takes them, sorted and separated by commas."""

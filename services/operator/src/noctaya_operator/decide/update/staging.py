@@ -51,7 +51,7 @@ from noctaya_operator.plan.prewarm import DownloadSite, Way, mentions
 from noctaya_operator.plan.revision import Update, foreign_claims, stamp_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import render_all
-from noctaya_operator.render.backend import BEFORE_START, placement
+from noctaya_operator.render.backend import BEFORE_START
 from noctaya_operator.render.order import customized_job
 from noctaya_operator.render.prewarm import render_update_job
 from noctaya_operator.watched import pods_of
@@ -343,7 +343,8 @@ def _share_volume(one: ServicePlan, other: ServicePlan) -> bool:
 def _render(facts: Facts, running: ServicePlan, plan: ServicePlan, *, keep: str, is_there: bool) -> Object:
     site = plan.download_site
     if _share_volume(running, plan):
-        if running.node and placement(running).get("nodeSelector") == placement(plan).get("nodeSelector"):
+        labels = plan.runtime.spec.accelerator.node_labels
+        if running.node and running.runtime.spec.accelerator.node_labels == labels:
             site = DownloadSite(nodes=(running.node,))
         elif node_of(facts.backend_pods) and plan.cache is not None and plan.cache.one_node:
             site = None  # its affinity leads it to the replica that has the disk
