@@ -41,6 +41,7 @@ from noctaya_operator.marker import Marker
 from noctaya_operator.metrics import OperatorMetrics
 from noctaya_operator.observe.activation_poller import ActivationPoller
 from noctaya_operator.observe.activity_poller import ActivityPoller
+from noctaya_operator.observe.cache_census import CacheCensus
 from noctaya_operator.observe.cache_nodes import CacheNodes
 from noctaya_operator.observe.caches import OURS, SHARED, WRITTEN, Caches, Removals
 from noctaya_operator.observe.catalogs import GatewayCatalog, RuntimeCatalog, RuntimeChanges
@@ -204,6 +205,7 @@ class Operator:
                 lost_nodes=LostNodes(client),
                 cache_nodes=CacheNodes(client),
                 update_fits=UpdateFits(client, self.caches, turns=turns),
+                census=CacheCensus(self.caches),
                 pod_waits=PodWaits(client, self.caches),
                 removals=Removals(reflectors[PODS], now),
                 survey=NameSurvey(client, reflectors[LLM_SERVICES]),

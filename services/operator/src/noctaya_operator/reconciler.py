@@ -27,6 +27,7 @@ from noctaya_operator.apply.orphans import adopt_for_service
 from noctaya_operator.cluster.conditions import stalls_in, stored_status
 from noctaya_operator.decide.decision import FOREIGN_RETRY, Changes, Refusal, decide, decide_frontend
 from noctaya_operator.decide.standby import turning_on
+from noctaya_operator.decide.writes import new_jobs
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.choice import UpdateRefused
 from noctaya_operator.intent.intent import Intent, intend, intend_frontend
@@ -115,6 +116,7 @@ class ServiceReconciler:
             may_begin_trial = self.trials.may_begin(facts)
             decision = decide(facts, judgment, may_begin_trial=may_begin_trial)
             held = decision.held
+            self.observer.census.expect(new_jobs(decision.writes), facts.now)
             await self.executor.write(decision)
 
             # Admission can only be asked about workloads that are written. So its refusal is judged late,

@@ -7,6 +7,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from noctaya_core.cluster.pool_labels import GROUP_LABELS
+
 from noctaya_cli.nodes.labels import (
     AWS_FAMILY_LABELS,
     CLOUD_PRODUCT_LABELS,
@@ -17,12 +19,6 @@ from noctaya_cli.nodes.labels import (
 NODE_POOL: Final = "karpenter.sh/nodepool"
 NODE_MINUTES: Final = 15
 """How long Karpenter and the Cluster Autoscaler wait for a node that they have asked for."""
-_GROUP_LABELS: Final = (
-    "cloud.google.com/gke-nodepool",
-    "eks.amazonaws.com/nodegroup",
-    "kubernetes.azure.com/agentpool",
-    "doks.digitalocean.com/node-pool",
-)
 _LATE_LABEL: Final = re.compile(
     r"kubernetes\.io/hostname|(nvidia\.com|(beta\.)?amd\.com|gpu\.intel\.com|feature\.node\.kubernetes\.io)/.*"
 )
@@ -51,14 +47,14 @@ def autoscaling_of(labels: Mapping[str, str]) -> Autoscaling | None:
     """Tell from its labels whether a node is rented. No label says whether a cloud's group scales."""
     if NODE_POOL in labels:
         return Autoscaling(node_pool=labels[NODE_POOL])
-    is_rented = labels.keys() & {*_GROUP_LABELS, *CLOUD_PRODUCT_LABELS} or instance_product(labels)
+    is_rented = labels.keys() & {*GROUP_LABELS, *CLOUD_PRODUCT_LABELS} or instance_product(labels)
     return Autoscaling(is_presumed=True) if is_rented else None
 
 
 def lasting_selector(labels: Mapping[str, str]) -> dict[str, str]:
     """Choose the labels that lead to a rented node's card even when its pool is empty."""
     if NODE_POOL not in labels:
-        return _first(labels, (*CLOUD_PRODUCT_LABELS, *_GROUP_LABELS, INSTANCE_TYPE))
+        return _first(labels, (*CLOUD_PRODUCT_LABELS, *GROUP_LABELS, INSTANCE_TYPE))
     # A NodePool may mix cards. The sizes of a family have the same card, unless they are fractions of it.
     families = [key for key in AWS_FAMILY_LABELS if not labels.get(key, "").endswith("f")]
     return {NODE_POOL: labels[NODE_POOL]} | _first(labels, (*families, INSTANCE_TYPE, *CLOUD_PRODUCT_LABELS))

@@ -63,6 +63,11 @@ class Write:
     """Whether the pass goes on as if it had succeeded when it fails."""
 
 
+def new_jobs(writes: Sequence[Write]) -> list[Object]:
+    """Select the Jobs that these writes create."""
+    return [write.body for write in writes if write.verb is Verb.CREATE and write.ref.resource == JOBS]
+
+
 def apply_if_drifted(
     rendered: Rendered,
     owner: Object,

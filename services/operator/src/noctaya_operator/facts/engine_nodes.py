@@ -76,8 +76,19 @@ def site_of(plan: ServicePlan, job: Object) -> DownloadSite | None:
         return None
     if recorded.startswith(f"{INSTANCE_TYPE}="):
         return DownloadSite(instance_types=tuple(recorded.partition("=")[2].split(",")))
-    nodes = tuple(recorded.split())
-    return DownloadSite(nodes=nodes) if nodes else DownloadSite(reserve=engine_resources(plan))
+    if nodes := tuple(recorded.split()):
+        return DownloadSite(nodes=nodes, preferred=preferred_nodes(job))
+    return DownloadSite(reserve=engine_resources(plan))
+
+
+def preferred_nodes(job: Object) -> tuple[str, ...]:
+    """Read the nodes that a Job prefers by name."""
+    affinity = template_of(job).get("spec", {}).get("affinity", {}).get("nodeAffinity", {})
+    terms = affinity.get("preferredDuringSchedulingIgnoredDuringExecution", ())
+    fields = (field for term in terms for field in term.get("preference", {}).get("matchFields", ()))
+    return tuple(
+        name for field in fields if field.get("operator") == "In" for name in field.get("values", ())
+    )
 
 
 def suits_engine(plan: ServicePlan, node: Object | None) -> bool:

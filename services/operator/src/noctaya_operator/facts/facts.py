@@ -155,6 +155,10 @@ class Facts(ServiceObjects, FrontendFacts):
     """When the images of a Pod were on its node, by the Pod's name."""
 
     cache: CacheFacts = field(default_factory=CacheFacts)
+    cached_models: Mapping[str, int] = field(default_factory=dict)
+    """How many caches of other services each node has. They are counted only for a new Job."""
+    directory_node: str = ""
+    """The node on which a download last filled the HostPath cache, also after its Job is gone."""
     growing_classes: frozenset[str] = frozenset()
     """The StorageClasses that allow volume expansion."""
     claim_owner: str = ""

@@ -20,7 +20,7 @@ from noctaya_api.v1alpha1.llmservice_update import UpdateState
 
 from noctaya_operator.cluster.conditions import stored_status
 from noctaya_operator.cluster.crashes import failed_to_start
-from noctaya_operator.facts.facts import Facts, FrontendFacts, NodeList, without_failed_update
+from noctaya_operator.facts.facts import CacheFacts, Facts, FrontendFacts, NodeList, without_failed_update
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.facts.replica_download import downloading_pods, replica_downloads
 from noctaya_operator.facts.suspects import accused_pods
@@ -33,6 +33,7 @@ from noctaya_operator.kube.pods import active, address_of, container_runs, ip_of
 from noctaya_operator.kube.resources import ENDPOINT_SLICES, HPAS, PODS, PVCS
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.observe.activation_poller import ActivationPoller
+from noctaya_operator.observe.cache_census import CacheCensus
 from noctaya_operator.observe.cache_nodes import CacheNodes
 from noctaya_operator.observe.caches import Caches, Removals
 from noctaya_operator.observe.claim_templates import ClaimTemplates
@@ -82,6 +83,7 @@ class Observer:
     lookups: Lookups
     lost_nodes: LostNodes
     cache_nodes: CacheNodes
+    census: CacheCensus
     pod_waits: PodWaits
     update_fits: UpdateFits
     removals: Removals
@@ -157,6 +159,8 @@ class Observer:
         engine_logs = await lookups.engine_logs(accused, replaced_pod(service))
         other_nodes = await self.lost_nodes.others(service) if may_move or accused else NodeList()
         owner = service_of_weights(service.objects.get(plan.shared_claim, {})) if plan.shared_claim else ""
+        # This comes after the last await, so it includes what all other passes have decided.
+        cached_models = self.census.count(service.now, besides=key) if _places_job(service, cache) else None
         return Facts(
             **_values(service),
             **of_gateways,
@@ -176,6 +180,8 @@ class Observer:
             replica_removed=self.removals.last(key),
             images_pulled=images_pulled,
             cache=cache,
+            directory_node=self.census.directory_node(service),
+            cached_models=cached_models or {},
             growing_classes=self.caches.growing_classes(),
             claim_owner=owner if self.caches.get(LLM_SERVICES, Key(key.namespace, owner)) else "",
             volume_contested=volume_contested,
@@ -213,6 +219,7 @@ class Observer:
         """Stop following a service that is gone."""
         for source in (
             self.meter,
+            self.census,
             self.key_files,
             self.probes,
             self.progress,
@@ -315,6 +322,12 @@ class Observer:
                 return self.progress.follow(service, ip_of(pod), port=names.PULL_PROGRESS_PORT)
         self.progress.forget(service)
         return None
+
+
+def _places_job(service: ServiceObjects, cache: CacheFacts) -> bool:
+    """Tell whether the pass may create a Job that ties a cache to a node."""
+    lists = (None if service.job else cache.for_download, cache.for_update, cache.for_adapters)
+    return any(listed and len(listed.nodes) > 1 and not listed.volumes for listed in lists)
 
 
 def _values(watched: Watched) -> dict[str, Any]:

@@ -99,6 +99,8 @@ class DownloadSite:
 
     nodes: tuple[str, ...] = ()
     """The names of such nodes."""
+    preferred: tuple[str, ...] = ()
+    """Those of them that the scheduler should try first, the best one first."""
     instance_types: tuple[str, ...] = ()
     """Their types instead, if Karpenter has made them all. It adds no node for a Pod that names nodes."""
     reserve: Object | None = None

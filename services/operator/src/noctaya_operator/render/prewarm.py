@@ -52,6 +52,9 @@ ACCELERATOR_LABELS: Final = {
 }
 """Labels that vendors' operators and clouds give to nodes with accelerators."""
 INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
+PREFERENCE_WEIGHTS: Final = (100, 10, 1)
+"""For a download's preferred nodes. The scheduler scales them so that the best node that fits gets 200
+points. That node leads by 180, which is more than free CPUs and memory can give another."""
 REFUSED_CODE: Final = 14
 """The agent's exit code for content that it never writes."""
 FAILURE_POLICY: Final[Object] = {
@@ -183,6 +186,8 @@ def pod_at_cache(plan: ServicePlan) -> Object:
         pod = with_affinity(pod, on_labels({INSTANCE_TYPE: site.instance_types}))
     elif site is None and (preference := _near_accelerators(plan)):
         pod = with_affinity(pod, preference)
+    if site is not None and site.preferred:
+        pod = with_affinity(pod, _preferring(site.preferred))
     return pod
 
 
@@ -235,6 +240,14 @@ def as_first_reserved(job: Object, resources: Object) -> Object:
 
 def _recorded(site: DownloadSite) -> str:
     return f"{INSTANCE_TYPE}={','.join(site.instance_types)}" if site.instance_types else " ".join(site.nodes)
+
+
+def _preferring(nodes: tuple[str, ...]) -> Object:
+    terms = []
+    for node, weight in zip(nodes, PREFERENCE_WEIGHTS, strict=False):
+        field = {"key": "metadata.name", "operator": "In", "values": [node]}
+        terms.append({"weight": weight, "preference": {"matchFields": [field]}})
+    return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
 
 
 def _near_accelerators(plan: ServicePlan) -> Object:

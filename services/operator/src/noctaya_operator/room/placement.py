@@ -26,6 +26,12 @@ def can_run(pod: Mapping[str, Any], node: Object, volumes: Iterable[Object] = ()
     )
 
 
+def is_discouraged(pod: Mapping[str, Any], node: Object) -> bool:
+    """Whether a taint makes the node the scheduler's last choice for a Pod spec."""
+    soft = (taint for taint in node["spec"].get("taints") or () if taint.get("effect") == "PreferNoSchedule")
+    return not all(tolerated(taint, pod.get("tolerations") or ()) for taint in soft)
+
+
 def can_mount(node: Object, volumes: Iterable[Object]) -> bool:
     """Whether the affinity of these PersistentVolumes admits a node."""
     places = ((volume["spec"].get("nodeAffinity") or {}).get("required") for volume in volumes)
