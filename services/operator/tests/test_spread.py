@@ -87,6 +87,7 @@ async def test_the_owners_affinity_wins(kind: str) -> None:
     affinity = {"nodeAffinity": {f"{kind}DuringSchedulingIgnoredDuringExecution": terms}}
     async with two_nodes() as world:
         world.allow_pod_templates()
+        await world.restart()
         assert (
             await deploy(world, "chat", cache=PREWARMED, podTemplate={"spec": {"affinity": affinity}}) == "b"
         )

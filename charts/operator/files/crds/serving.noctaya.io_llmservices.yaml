@@ -1448,6 +1448,12 @@ spec:
               podWait:
                 description: Present while a Pod has no node.
                 properties:
+                  cacheNode:
+                    description: The node that the model's only cache ties it to.
+                    type: string
+                  cacheZone:
+                    description: The zone that the model's only cache ties it to.
+                    type: string
                   cause:
                     description: One of NodeComing, AwaitingAdmission, NodeLimitReached, NodeLaunchFailed,
                       NoMatchingPool, AcceleratorsInUse, TooLarge, DevicePluginDown, RejectedByKubelet,
@@ -1457,6 +1463,9 @@ spec:
                   download:
                     description: True if the Pod downloads the weights, and does not run the engine.
                     type: boolean
+                  freeNode:
+                    description: A node that has room for the Pod, but can't reach that cache.
+                    type: string
                   message:
                     description: The cause in words, with what the scheduler or the autoscaler reports.
                     type: string

@@ -141,3 +141,23 @@ def test_the_advice_names_the_field_for_what_the_nodes_lack(
     advice = json.loads(told("explain", "chat", "-o", "json"))["problems"][0]["remedy"]
     fields = ("resources.cpu", "resources.memory", "nodeSelector")
     assert [field for field in fields if field in advice] == advised
+
+
+@pytest.mark.parametrize("cause", ["AcceleratorsInUse", "Unschedulable"])
+@pytest.mark.parametrize("tie", [{"cacheNode": "a"}, {"cacheZone": "west", "freeNode": "b"}])
+def test_no_node_is_advised_that_the_cache_would_rule_out(
+    api: FakeApi, told: Command, cause: str, tie: Object
+) -> None:
+    put(api, waiting(cause, podWait={"cause": cause, "message": WORDS} | tie))
+    page = told("explain", "chat")
+    assert "cache.maxCopies" in page
+    assert "add a node" not in page
+    assert page.count(WORDS) == 1
+
+
+def test_a_free_node_is_shown_beside_a_turn(api: FakeApi, told: Command) -> None:
+    wait = {"cause": "AcceleratorsInUse", "message": WORDS, "cacheNode": "a", "freeNode": "b"}
+    put(api, waiting("AcceleratorsInUse", podWait=wait, turn={"state": "Waiting", "message": "code yields"}))
+    page = told("explain", "chat")
+    assert f"node {WORDS}" in page
+    assert "code yields" in page

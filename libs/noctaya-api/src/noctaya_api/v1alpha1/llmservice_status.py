@@ -208,6 +208,15 @@ class PodWait(KubeModel):
         exclude_if=lambda value: not value,
         description="True if the Pod downloads the weights, and does not run the engine.",
     )
+    cache_node: str | None = Field(
+        default=None, description="The node that the model's only cache ties it to."
+    )
+    cache_zone: str | None = Field(
+        default=None, description="The zone that the model's only cache ties it to."
+    )
+    free_node: str | None = Field(
+        default=None, description="A node that has room for the Pod, but can't reach that cache."
+    )
 
 
 class KeepStatus(KubeModel):

@@ -144,7 +144,12 @@ def _is_download_stuck(view: ServiceView) -> bool:
 
 def failure(view: ServiceView, problem: Problem) -> OptionError:
     """The error for a service's problem, with the engine's own error line and the remedy."""
-    advice = remedy(problem.reason, problem.message, of_download=problem.of_download)
+    advice = remedy(
+        problem.reason,
+        problem.message,
+        of_download=problem.of_download,
+        is_tied_to_cache=problem.is_tied_to_cache,
+    )
     engine = view.failure
     action = advice_for(advice.action, namespace=view.namespace, name=view.name) if advice else ""
     lines = (

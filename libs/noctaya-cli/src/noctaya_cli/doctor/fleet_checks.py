@@ -53,7 +53,12 @@ def check_services(services: list[Object]) -> Iterator[Finding]:
         # check_protection reports pending keys, as a warning.
         problems = [found for found in view.problems if found.condition != ConditionType.PROTECTED]
         for found in problems:
-            advice = remedy(found.reason, found.message, of_download=found.of_download)
+            advice = remedy(
+                found.reason,
+                found.message,
+                of_download=found.of_download,
+                is_tied_to_cache=found.is_tied_to_cache,
+            )
             yield problem(
                 "services",
                 f"{where}: {found.text}",

@@ -140,7 +140,10 @@ def facts_of(found: Explanation) -> dict[str, str]:
     service, now = found.service, found.now
     sleep = sleep_sentence(coming, now) if (coming := next_sleep(service, now)) else ""
     turn = _turn_line(service.turn, now) if service.turn else service.delay
-    if service.node_text and service.pod_wait.get("cause") != WaitCause.UNSCHEDULABLE:
+    is_a_problem = any(each.is_tied_to_cache for each in service.problems)
+    # Where a turn or a lost node explains the wait, a free node is still worth a line.
+    is_aside = bool(service.pod_wait.get("freeNode")) and not is_a_problem
+    if service.node_text and not is_aside and service.pod_wait.get("cause") != WaitCause.UNSCHEDULABLE:
         turn = ""  # a turn knows only the nodes that are there
     facts = {
         "Model": f"{service.remote.get('model')} at {service.model}" if service.remote else service.model,
@@ -162,7 +165,7 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "Schedule": "; ".join(schedule_lines(service.schedule)),
         # With standby the sentence names the next states itself.
         "Next" if sleep.startswith((State.STANDBY, State.ASLEEP)) else "Sleeps": sleep,
-        "Node": service.node_text if service.awaits_node or service.ready else "",
+        "Node": service.node_text if service.awaits_node or service.ready or is_aside else "",
         "Turn": turn,
         "Stop": service.stopping,
         "Weights": _weights_line(service.prewarm) if service.prewarm else "",

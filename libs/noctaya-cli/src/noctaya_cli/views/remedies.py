@@ -144,7 +144,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ObservationReason.NODE_LOST: Remedy(
         "The node of a replica has stopped reporting, or is not ready.",
         "Check `kubectl get nodes`. The replica moves to another node by itself. If the message says that "
-        "its weights are only on the lost node, bring that node back, or use `cache.strategy: SharedPVC`.",
+        "its weights are only on the lost node, bring that node back, set `cache.maxCopies`, or use "
+        "`cache.strategy: SharedPVC`.",
     ),
     ObservationReason.CACHE_STRANDED: Remedy(
         "The cache is on the disk of a node that has left the cluster or has no accelerator.",
@@ -478,6 +479,11 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Delete the Secret SERVICE-demand-auth; the operator recreates it.",
     ),
 }
+_TIED_TO_CACHE: Final = Remedy(
+    "The model can run only where its cache is, so other nodes don't help it.",
+    "Make room there, or bring that node back if it is cordoned or down. To let the model use other nodes, "
+    "set `cache.maxCopies` to 2 on a prewarmed `NodeLocalPVC`, or deploy it with `--cache-copies 2`.",
+)
 _HELD_BY_VOLCANO: Final = Remedy(
     "Volcano has found no room for the Pod, in its queue or on the nodes.",
     "`kubectl describe podgroups` says which. If the queue is full, raise its `capability`, or stop one of "
@@ -485,12 +491,16 @@ _HELD_BY_VOLCANO: Final = Remedy(
 )
 
 
-def remedy(reason: str, message: str = "", *, of_download: bool = False) -> Remedy | None:
+def remedy(
+    reason: str, message: str = "", *, of_download: bool = False, is_tied_to_cache: bool = False
+) -> Remedy | None:
     """Advice on a reason, which its message may narrow down; None when nothing has to be done."""
-    if reason == WaitCause.UNSCHEDULABLE and (shortage := _shortage(message, of_download=of_download)):
-        return shortage
     if reason == WaitCause.UNSCHEDULABLE and "pod group is not ready" in message:
         return _HELD_BY_VOLCANO
+    if is_tied_to_cache and reason not in {WaitCause.DEVICE_PLUGIN_DOWN, WaitCause.TOO_LARGE}:
+        return _TIED_TO_CACHE
+    if reason == WaitCause.UNSCHEDULABLE and (shortage := _shortage(message, of_download=of_download)):
+        return shortage
     found = REMEDIES.get(reason)
     if found is None and reason in _WRITING:
         return _WRITE

@@ -30,7 +30,12 @@ def local_findings(service: ServiceView) -> tuple[Problem, ...]:
 def advice_on(problem: Problem, service: ServiceView, target: Target) -> Remedy | None:
     """The remedy of a service's problem, with commands that lead to `target`; None if there is none."""
     local = LOCAL_REMEDIES.get(problem.reason) if target.local else None
-    found = local or remedy(problem.reason, problem.message, of_download=problem.of_download)
+    found = local or remedy(
+        problem.reason,
+        problem.message,
+        of_download=problem.of_download,
+        is_tied_to_cache=problem.is_tied_to_cache,
+    )
     known = f"{problem.remedy[:1].upper()}{problem.remedy[1:]}. " if problem.remedy else ""
     if found is None:
         return None

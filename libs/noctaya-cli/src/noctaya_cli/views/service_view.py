@@ -107,6 +107,8 @@ class Problem:
     """What the status itself advises."""
     of_download: bool = False
     """Whether the Pod without a node is that of the download."""
+    is_tied_to_cache: bool = False
+    """Whether the model's only cache would keep that Pod from a further node."""
 
     @property
     def text(self) -> str:
@@ -262,8 +264,9 @@ class ServiceView:
 
     @property
     def node_text(self) -> str:
-        """Why a Pod has no node; empty where a turn or a failure explains the wait."""
-        if not self.awaits_node and _is_explained(self.turn, self.problems):
+        """Why a Pod has no node; empty where a turn or a failure explains all of the wait."""
+        says_more = self.awaits_node or self.pod_wait.get("freeNode")
+        if not says_more and _is_explained(self.turn, self.problems):
             return ""
         return _wait_text(self.pod_wait)
 
@@ -514,7 +517,14 @@ def _all_problems(status: Mapping[str, Any]) -> tuple[Problem, ...]:
         return found
     reason = cause if cause in set(WaitCause) else WaitCause.UNSCHEDULABLE
     of_download = bool(wait.get("download"))
-    first = Problem(condition="Scheduling", reason=reason, message=_wait_text(wait), of_download=of_download)
+    is_tied = bool(wait.get("cacheNode") or wait.get("freeNode"))
+    first = Problem(
+        condition="Scheduling",
+        reason=reason,
+        message=_wait_text(wait),
+        of_download=of_download,
+        is_tied_to_cache=is_tied,
+    )
     return (first, *found)
 
 

@@ -16,6 +16,7 @@ from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
 
 from noctaya_operator.cluster.model_names import Rival
+from noctaya_operator.facts.cache_home import CacheHome
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.facts.replica_download import ReplicaDownload
 from noctaya_operator.facts.update_fit import UpdateFit
@@ -70,6 +71,8 @@ class CacheFacts:
     """Why no node can reach the service's own claim any more."""
     misplaced: str = ""
     """Why the engine can't run where its cache is, and what to do."""
+    home: CacheHome | None = None
+    """Where the cache ties a waiting replica to."""
     pull_on: str = ""
     """The node of a running download, if the engine can run there and no Job pulls its image yet."""
 

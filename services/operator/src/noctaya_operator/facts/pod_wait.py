@@ -19,6 +19,7 @@ from noctaya_service.text.log_text import safe_line
 
 from noctaya_operator.cluster.symptoms import backend_symptom, pod_symptom, refusal
 from noctaya_operator.facts.autoscaler_events import NODE_TIME, SeenEvent, Sign, signs_of
+from noctaya_operator.facts.facts import CacheFacts
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.kube.objects import (
     Object,
@@ -77,6 +78,7 @@ _MISSING_OBJECT: Final = re.compile(
 )
 _ANY_TAINT: Final = {"tolerations": [{"operator": "Exists"}]}
 SENTENCES: Final = {cause: meaning.sentence for cause, meaning in WAITS.items()}
+NO_ROOM_AT_CACHE: Final = "no node that can reach the model's cache has room for it"
 MAX_DETAIL: Final = 400
 """Characters that are quoted."""
 _BEFORE_THE_ENGINE: Final = frozenset({"ContainerCreating", "PodInitializing"})
@@ -210,6 +212,50 @@ def with_cache_advice(wait: PodWait, service: ServiceObjects, misplaced: str) ->
     if not advice or wait is service.status.pod_wait:  # the stored wait has its advice
         return wait
     return wait.model_copy(update={"message": f"{wait.message.rstrip('.')}; {advice}"})
+
+
+def with_only_cache(
+    wait: PodWait, service: ServiceObjects, cache: CacheFacts, free_nodes: Sequence[str]
+) -> PodWait:
+    """Name the place of a model's only cache, and a node with room from which it keeps the engine's Pod."""
+    plan = service.plan
+    home = cache.home
+    if home is None or plan.service.spec.cache.copy_limit > 1 or node_of(service.backend_pods):
+        return wait  # a further replica is not helped by copies
+    has_other_cause = (
+        cache.stranded or cache.node_lost or cache.misplaced or not WAITS[wait.cause].blames_nodes
+    )
+    if has_other_cause or wait is service.status.pod_wait:
+        return wait
+    tied = wait.model_copy(update={"cache_node": home.node, "cache_zone": home.zone})
+    if not free_nodes and not home.rules_out_nodes:
+        return tied
+
+    cause = wait.cause
+    obstacle = wait.message.rstrip(".")
+    if home.closure and cause in {WaitCause.ACCELERATORS_IN_USE, WaitCause.UNSCHEDULABLE}:
+        cause = WaitCause.UNSCHEDULABLE  # the scheduler has missed accelerators on other nodes
+        obstacle = home.closure
+    elif cause == WaitCause.ACCELERATORS_IN_USE:
+        obstacle = "other Pods hold the accelerators there"
+    free = min(free_nodes, default=None)
+    place = f"on node {home.node}" if home.node else f"in zone {home.zone}"
+    message = f"the model's only cache is {place}, and {obstacle}; {_advice_on_copies(plan, free)}"
+    return tied.model_copy(update={"cause": cause, "free_node": free, "message": message})
+
+
+def _advice_on_copies(plan: ServicePlan, free_node: str | None) -> str:
+    can_have_copies = plan.prewarm is not None and plan.cache is not None and plan.cache.one_node
+    action = "set cache.maxCopies to 2 or more" + ("" if can_have_copies else " on a prewarmed NodeLocalPVC")
+    if free_node is None:
+        return f"to use other nodes, {action}"
+    room = "a free accelerator" if plan.devices or plan.device_claim else "room"
+    return f"node {free_node} has {room}; to use it, {action}"
+
+
+def sentence_of(wait: PodWait) -> str:
+    """Say why a Pod waits in words that clients may read."""
+    return NO_ROOM_AT_CACHE if wait.free_node else SENTENCES[wait.cause]
 
 
 def quota_wait(service: ServiceObjects, job_denial: str) -> PodWait | None:

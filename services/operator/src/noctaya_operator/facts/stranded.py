@@ -34,23 +34,33 @@ MARKER_GRACE: Final = 10.0
 """Seconds after which an engine's Pod that still waits for the weights has not found them."""
 _NAMES_A_NODE: Final = re.compile(r"metadata\.name|.*/(hostname|node|nodename)")
 """Kubernetes' own keys, and those of drivers for local disks, such as `topology.topolvm.io/node`."""
+_NAMES_A_ZONE: Final = re.compile(r".*/zone")
 
 
 def homes_of(claim: Object, volumes: Sequence[Object]) -> set[str]:
     """Name the only nodes that can have a claim's data. Empty if other nodes can, or if that is unknown."""
     if not claim["spec"].get("volumeName"):
         return {annotations_of(claim).get(SELECTED_NODE, "")} - {""}
+    return _admitted(volumes, _NAMES_A_NODE)
+
+
+def zones_of(volumes: Sequence[Object]) -> set[str]:
+    """Name the only zones from which these volumes can be mounted. Empty if they name none."""
+    return _admitted(volumes, _NAMES_A_ZONE)
+
+
+def _admitted(volumes: Sequence[Object], keys: re.Pattern[str]) -> set[str]:
     required = ((volume["spec"].get("nodeAffinity") or {}).get("required") or {} for volume in volumes)
-    terms = [_named_nodes(term) for selector in required for term in selector.get("nodeSelectorTerms") or ()]
+    terms = [_named(term, keys) for selector in required for term in selector.get("nodeSelectorTerms") or ()]
     return {name for term in terms for name in term} if all(terms) else set()
 
 
-def _named_nodes(term: Object) -> list[str]:
+def _named(term: Object, keys: re.Pattern[str]) -> list[str]:
     requirements = (*(term.get("matchExpressions") or ()), *(term.get("matchFields") or ()))
     return [
         value
         for requirement in requirements
-        if requirement.get("operator") == "In" and _NAMES_A_NODE.fullmatch(requirement.get("key", ""))
+        if requirement.get("operator") == "In" and keys.fullmatch(requirement.get("key", ""))
         for value in requirement.get("values") or ()
     ]
 

@@ -15,7 +15,7 @@ from noctaya_core.cluster.waits import WAITS
 
 from noctaya_operator.cluster.symptoms import BackendState, Finding, backend_symptom, finding
 from noctaya_operator.facts.facts import Facts, FrontendFacts
-from noctaya_operator.facts.pod_wait import SENTENCES, cache_advice, is_passing
+from noctaya_operator.facts.pod_wait import cache_advice, is_passing, sentence_of
 from noctaya_operator.judge.demand import runs_for_trial
 from noctaya_operator.judge.slow_load import slow_loads
 from noctaya_operator.judge.turns import is_queued, missed_turn
@@ -85,7 +85,7 @@ def _with_wait(found: Finding, wait: PodWait | None) -> Finding:
         return found
     # The refusal of a ResourceQuota is the failure itself, and leaves no Pod.
     is_resource_quota = wait.cause == WaitCause.RESOURCE_QUOTA and not wait.pod
-    sentence = wait.message if is_resource_quota else SENTENCES[wait.cause]
+    sentence = wait.message if is_resource_quota else sentence_of(wait)
     if found.reason is ObservationReason.PROGRESS_DEADLINE_EXCEEDED:
         return finding(found.reason, f"{found.message}: {wait.message}", f"{found.message}: {sentence}")
     if found.hard:
@@ -95,7 +95,7 @@ def _with_wait(found: Finding, wait: PodWait | None) -> Finding:
     if reason := WAITS[wait.cause].reason:
         return finding(reason, wait.message, sentence)
     also = found.reason is ObservationReason.SCHEDULING_DELAYED and wait.cause != WaitCause.UNSCHEDULABLE
-    message = f"{wait.message}; {found.message}" if also else wait.message
+    message = f"{wait.message}; {found.message}" if also and not wait.free_node else wait.message
     return finding(ObservationReason.SCHEDULING_DELAYED, message, sentence)
 
 

@@ -12,7 +12,7 @@ from noctaya_core.turns import Obstacle
 from noctaya_core.turns.messages import HOPELESS
 
 from noctaya_operator.facts.facts import Facts, FrontendFacts
-from noctaya_operator.facts.pod_wait import is_passing
+from noctaya_operator.facts.pod_wait import NO_ROOM_AT_CACHE, is_passing
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.plan.turns import TurnOrders
 
@@ -37,6 +37,8 @@ def orders_that_hold(facts: Facts) -> TurnOrders:
     lacks_weights = facts.cache.stranded or facts.cache.node_lost or facts.status.phase is Phase.PREWARMING
     if lacks_weights or (gets_node and orders.wait.obstacle is Obstacle.TOO_FEW):
         return replace(orders, wait=None, shortage=None)
+    if wait is not None and wait.free_node and orders.shortage is not None:
+        return replace(orders, shortage=replace(orders.shortage, text=NO_ROOM_AT_CACHE))
     return orders
 
 

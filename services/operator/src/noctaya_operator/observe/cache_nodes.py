@@ -6,6 +6,7 @@ import logging
 from collections.abc import Collection, Sequence
 from typing import Final
 
+from noctaya_operator.facts.cache_home import CacheHome, cache_home
 from noctaya_operator.facts.engine_nodes import (
     adapters_need_site,
     downloading_node,
@@ -74,6 +75,7 @@ class CacheNodes:
             for_adapters=await self._list(backend.claim, FRESH) if places_adapters else None,
             stranded=await self._stranded(service, claim) if claim and may_be_stranded else "",
             misplaced=await self._misplaced(plan, claim) if replica_waits else "",
+            home=await self._home(plan, claim) if replica_waits else None,
             node_lost=await self._is_emptied(service, rechecks) or await self._is_node_lost(service),
             pull_on=await self._node_for_pull(service, rechecks),
         )
@@ -117,6 +119,14 @@ class CacheNodes:
             homes = homes_of(claim, await self._reads.volumes_of(claim, RECHECK))
         nodes = (await self._reads.all_nodes(RECHECK)).value if homes else None
         return why_misplaced(plan, homes, nodes) if nodes else ""
+
+    async def _home(self, plan: ServicePlan, claim: Object | None) -> CacheHome | None:
+        volumes = await self._reads.volumes_of(claim, RECHECK)
+        if not plan.node and not any(volume["spec"].get("nodeAffinity") for volume in volumes):
+            return None
+        homes = homes_of(claim, volumes) if claim else {plan.node}
+        nodes = (await self._reads.all_nodes(RECHECK)).value
+        return cache_home(plan, homes, volumes, nodes) if nodes else None
 
     async def _is_node_lost(self, service: ServiceObjects) -> bool:
         """Tell whether a Pod waits for a HostPath cache's node that has left, or never had its devices."""

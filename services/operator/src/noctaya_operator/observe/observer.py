@@ -148,9 +148,7 @@ class Observer:
         volume_contested = await self._volume_contested(service)
         of_agent = self._of_agent(service, rechecks)
         cache = await self.cache_nodes.read(service, rechecks)
-        placing = await self.pod_waits.read(
-            service, rechecks, turns=turns, misplaced=cache.misplaced, denial=denial
-        )
+        placing = await self.pod_waits.read(service, rechecks, turns=turns, cache=cache, denial=denial)
         update_fit = await self.update_fits.read(service, placing.wait)
         unready = await self.lost_nodes.unready(service, rechecks)
         may_move = any(unready.values()) or any(map(failed_to_start, service.backend_pods))

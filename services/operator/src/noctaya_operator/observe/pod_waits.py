@@ -16,7 +16,7 @@ from noctaya_api.v1alpha1.llmservice_status import PodWait
 
 from noctaya_operator.cluster.conditions import timestamp
 from noctaya_operator.facts.autoscaler_events import SeenEvent, Sign, current_sign, node_requested, signs_of
-from noctaya_operator.facts.facts import PlacingFacts
+from noctaya_operator.facts.facts import CacheFacts, PlacingFacts
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.facts.pod_wait import (
     SENTENCES,
@@ -35,6 +35,7 @@ from noctaya_operator.facts.pod_wait import (
     signs_for,
     silence_wait,
     with_cache_advice,
+    with_only_cache,
 )
 from noctaya_operator.kinds import WORKLOADS
 from noctaya_operator.kube.client import KubeClient
@@ -81,7 +82,13 @@ class PodWaits:
         self._reading_queues = asyncio.Lock()
 
     async def read(
-        self, service: ServiceObjects, rechecks: Rechecks, *, turns: TurnOrders, misplaced: str, denial: str
+        self,
+        service: ServiceObjects,
+        rechecks: Rechecks,
+        *,
+        turns: TurnOrders,
+        cache: CacheFacts,
+        denial: str,
     ) -> PlacingFacts:
         """Read why an engine's Pod waits, or else the download's. `denial` says why the Job has no Pod."""
         requested = await self._requests_for_placed(service)
@@ -91,7 +98,8 @@ class PodWaits:
         found = await self._first_wait(service, turns, rechecks)
         wait = found.wait if found else quota_wait(service, denial)
         if found and wait and not wait.download:
-            wait = with_cache_advice(wait, service, misplaced)
+            wait = with_only_cache(wait, service, cache, turns.free_nodes)
+            wait = with_cache_advice(wait, service, cache.misplaced)
         return PlacingFacts(
             wait=wait,
             missed_by_hami=found.missed_by_hami if found else None,
@@ -149,6 +157,7 @@ class PodWaits:
         shortage = turns.shortage if is_replica(pod) else await self._queue_shortage(pod)
         present = of_present_nodes(pod, nodes, labels, service.now, shortage=shortage)
         advises = download or not cache_advice(service, str(condition_of(pod, "PodScheduled").get("message")))
+        advises = advises and not turns.free_nodes
         wait = scheduling_wait(pod, current_sign(signs, service.now), present, advises=advises)
         return PlacingFacts(wait=_marked(wait, download), nodes_requested=_request_time(pod, signs))
 

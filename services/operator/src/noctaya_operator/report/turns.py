@@ -30,7 +30,7 @@ from noctaya_core.turns.messages import (
 
 from noctaya_operator.cluster.conditions import records_of
 from noctaya_operator.facts.facts import FrontendFacts
-from noctaya_operator.facts.pod_wait import SENTENCES, is_node_coming, is_passing, pulls_on_new_node
+from noctaya_operator.facts.pod_wait import is_node_coming, is_passing, pulls_on_new_node, sentence_of
 from noctaya_operator.judge.activation_record import device_seconds
 from noctaya_operator.judge.turns import OWN_OBSTACLES
 from noctaya_operator.kube.objects import Object, key_of
@@ -85,7 +85,7 @@ def _pod_notice(facts: FrontendFacts, orders: TurnOrders) -> TurnNotice | None:
         return None
     if turn is not None and _turn_says_more(turn.obstacle, wait):
         return None
-    message = f"the model waits for room: {SENTENCES[wait.cause]}"
+    message = f"the model waits for room: {sentence_of(wait)}"
     if is_node_coming(wait):
         return node_notice(message, facts.now)
     # An admission long after the last client has left would rent a node in vain.
