@@ -10,8 +10,8 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.log_tail import read_beginning
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.models.engines import keeps_weights_in_ram
+from noctaya_cli.views.local_remedies import LOCAL_REMEDIES
 from noctaya_cli.views.processor import cpu_problem
-from noctaya_cli.views.remedies import LOCAL_REMEDIES
 
 
 def check_processor(plan: ServicePlan, replica: Replica) -> str:

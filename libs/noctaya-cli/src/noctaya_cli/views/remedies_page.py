@@ -19,7 +19,8 @@ from noctaya_api.conditions import (
 )
 from noctaya_core.engine.errors import CAUSES
 
-from noctaya_cli.views.remedies import LOCAL_REMEDIES, CommandReason, Remedy, remedy
+from noctaya_cli.views.local_remedies import LOCAL_REMEDIES
+from noctaya_cli.views.remedies import CommandReason, Remedy, remedy
 
 INTRODUCTION = """\
 # Troubleshooting
