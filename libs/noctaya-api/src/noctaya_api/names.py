@@ -33,6 +33,8 @@ LABEL_LLMGATEWAY: Final = f"{GROUP}/llmgateway"
 # On the Pods of an engine with a supervisor, and of a service's own gateway that asks it
 LABEL_STANDBY: Final = f"{GROUP}/standby"
 LABEL_PER_REPLICA: Final = f"{GROUP}/per-replica"
+# On Pods that use a further copy of the cache: its number
+LABEL_CACHE_COPY: Final = f"{GROUP}/cache-copy"
 LABEL_CLIENT_ACCESS: Final = f"{GROUP}/client-access"
 LABEL_MONITORING_ACCESS: Final = f"{GROUP}/monitoring-access"
 LABEL_ASCEND_PRODUCT: Final = f"{GROUP}/ascend-product"

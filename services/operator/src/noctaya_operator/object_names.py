@@ -7,7 +7,7 @@ rendered under a name missing here would escape the collision check.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import NamedTuple
 
@@ -52,13 +52,15 @@ class ObjectNames:
     namespace: str
     jobs_swapped: bool = False
     """Whether the weights came with the Job SERVICE-update; see `intent.jobs`."""
+    copy: int | None = field(default=None, compare=False)
+    """The number of the mounted copy of the cache; None unless the service has further claims."""
 
     scaled_object = _named(SCALED_OBJECTS)
     """KEDA's intent; also the name its HPA is derived from."""
     demand_secret = _named(SECRETS, names.demand_auth_secret_name)
     """Token of the demand reports."""
-    cache_claim = _named(PVCS, names.cache_claim_name)
-    """Claim that holds the weights."""
+    copy_job = _named(JOBS, names.copy_job_name)
+    """Download into a claim that isn't mounted."""
     image_pull_job = _named(JOBS, names.image_pull_job_name)
     """Pull of the engine's image during the download."""
     source_check_job = _named(JOBS, names.source_check_job_name)
@@ -91,6 +93,20 @@ class ObjectNames:
     """Service that KEDA dials."""
 
     @cached_property
+    def cache_claim(self) -> ObjectRef:
+        """Claim from which replicas read the weights."""
+        return self.claim_of(self.copy or 1)
+
+    def claim_of(self, copy: int) -> ObjectRef:
+        """Name the claim of one copy of the cache."""
+        return ObjectRef(PVCS, Key(self.namespace, names.copy_claim_name(self.service, copy)))
+
+    @property
+    def copy_labels(self) -> dict[str, str]:
+        """The label of Pods that use the mounted claim. Those of SERVICE-cache have none."""
+        return {} if self.copy in {None, 1} else {names.LABEL_CACHE_COPY: str(self.copy)}
+
+    @cached_property
     def prewarm_job(self) -> ObjectRef:
         """One-time download."""
         name = names.update_job_name if self.jobs_swapped else names.prewarm_job_name
@@ -111,7 +127,7 @@ class ObjectNames:
         return f"keda-hpa-{self.service}"
 
     def all(self) -> tuple[ObjectRef, ...]:
-        """Every object the service may ever have, whatever its spec and the operator's settings say."""
+        """Every object the service may ever have, whatever its settings, except unmounted claims."""
         declared = vars(ObjectNames).items()
         return tuple(getattr(self, name) for name, each in declared if isinstance(each, cached_property))
 

@@ -25,6 +25,7 @@ from noctaya_operator.apply.admission import Admission
 from noctaya_operator.apply.executor import Executor
 from noctaya_operator.apply.orphans import adopt_for_service
 from noctaya_operator.cluster.conditions import stalls_in, stored_status
+from noctaya_operator.decide.copies.steps import decide_copies
 from noctaya_operator.decide.decision import FOREIGN_RETRY, Changes, Refusal, decide, decide_frontend
 from noctaya_operator.decide.standby import turning_on
 from noctaya_operator.decide.writes import new_jobs
@@ -99,6 +100,12 @@ class ServiceReconciler:
             # All reads from nodes, Events, logs and gateways happen here.
             facts = await self.observer.facts(watched, intent, self._turn_orders(watched))
 
+            # A Pod that gets no node at its cache may get one at a copy, with which the next pass plans.
+            copies = decide_copies(facts)
+            if copies.changes_claim:
+                await self.executor.write(Changes(dry_runs=(), writes=copies.writes, held=None))
+                return Result(requeue_after=0)
+
             # Failures are recognised here, and each gets its sentence in the file that recognises it:
             #   the state of a container, a Pod or a claim    cluster/symptoms.py
             #   a line in the log of an engine that crashed   noctaya_core/engine/errors.py
@@ -114,7 +121,7 @@ class ServiceReconciler:
             #   a rollback                                    decide/update/evidence.py
             #   a start or a stop by KEDA                     decide/precedence.py
             may_begin_trial = self.trials.may_begin(facts)
-            decision = decide(facts, judgment, may_begin_trial=may_begin_trial)
+            decision = decide(facts, judgment, copies, may_begin_trial=may_begin_trial)
             held = decision.held
             self.observer.census.expect(new_jobs(decision.writes), facts.now)
             await self.executor.write(decision)
@@ -123,7 +130,7 @@ class ServiceReconciler:
             # and of that second decision only the report counts, on which the next pass acts.
             denied, ask_again = await self._ask_admission(facts, decision)
             if denied is not None:
-                decision = decide(facts, judge(facts, denied), may_begin_trial=may_begin_trial)
+                decision = decide(facts, judge(facts, denied), copies, may_begin_trial=may_begin_trial)
             if isinstance(decision, Refusal):
                 raise decision.error
 

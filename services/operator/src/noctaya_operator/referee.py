@@ -298,6 +298,7 @@ class Referee:
                 renewal=int((now - since) // RENEW_SECONDS),
                 claim=choice.claim,
                 free_nodes=choice.free_nodes,
+                turn_nodes=choice.turn_nodes,
                 shut_out=choice.shut_out,
             )
         return orders

@@ -26,6 +26,7 @@ from noctaya_operator.kube.objects import (
 )
 from noctaya_operator.kube.pods import active, address_of, finished, is_ready, template_of
 from noctaya_operator.object_names import ObjectNames, ObjectRef
+from noctaya_operator.plan.copy_record import CopyRecord
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.revision import stamp_of
 from noctaya_operator.render.shards import Files
@@ -76,6 +77,8 @@ class Watched:
     """What exists under the names that the service uses, whoever owns it."""
     pods: Sequence[Object] = ()
     """Of backend, gateway, scaler and prewarm Job, in any phase."""
+    copies: CopyRecord | None = None
+    """None unless its cache has further claims."""
     hpa: Object | None = None
     keda_installed: bool = True
     scaler_answers: bool = False

@@ -38,9 +38,7 @@ class CacheCopy(KubeModel):
     node: str | None = Field(
         default=None, description="The node for which its volume was made. Absent if zone is present."
     )
-    zone: str | None = Field(
-        default=None, description="With cache.maxCopies: the zone, if any node there can mount the volume."
-    )
+    zone: str | None = Field(default=None, description="The zone, if any node there can mount the volume.")
     last_used: Timestamp | None = Field(default=None, description="When another claim took its place.")
     message: str | None = Field(default=None, description="Why it is not complete.")
 

@@ -17,6 +17,7 @@ from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.cluster.symptoms import BackendState
 from noctaya_operator.decide.adapters.steps import decide_adapters
+from noctaya_operator.decide.copies.steps import NO_COPIES, CopyStep
 from noctaya_operator.decide.download_site import download_site
 from noctaya_operator.decide.image_pull import image_pull
 from noctaya_operator.decide.objects import frontend_writes, object_writes, render_orders
@@ -104,16 +105,19 @@ class Decision(Changes):
     requeue_after: float | None
 
 
-def decide(facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False) -> Decision | Refusal:
+def decide(
+    facts: Facts, judgment: Judgment, copies: CopyStep = NO_COPIES, *, may_begin_trial: bool = False
+) -> Decision | Refusal:
     """Decide one pass."""
     held = None
     writes: list[Write] = []
     dry_runs: list[Rendered] = []
     try:
         _check_cluster(facts)
+        writes += copies.writes
 
         # A failed start or a broken replica gets a repair, which may ask for new weights or for another node.
-        repair = next_repair(facts, judgment)
+        repair = next_repair(facts, judgment, awaits_copy=copies.holds_requests)
         writes += remember_repair(facts, repair)
         plan = plan_in_repair(_placed_plan(facts), repair)
 
@@ -153,7 +157,9 @@ def decide(facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False) -
         return Refusal(error=error, dry_runs=dry_runs, writes=writes, held=held)
 
     # A new revision that fails is rolled back.
-    outcome = outcome_of(facts, judgment, orders, weights=weights, rollout=rollout, writes=writes)
+    outcome = outcome_of(
+        facts, judgment, orders, weights=weights, rollout=rollout, copies=copies, writes=writes
+    )
     update = UpdateStep()
     if facts.update is not None:
         seen = staging.seen or seen_in_pass(facts, facts.update, outcome, plan)
@@ -169,6 +175,7 @@ def decide(facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False) -
         requeue_after=soonest(
             objects_change_in,
             weights.retry_after,
+            copies.requeue_after,
             *(each.requeue_after for each in (judgment.probe, orders.trial, rollout, staging, adapters)),
             silence_ends_in(outcome.scaled_object, facts.now),
             switch_recheck(facts, orders.plan),

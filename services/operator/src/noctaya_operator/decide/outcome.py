@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from noctaya_api.conditions import Phase, StepReason
+from noctaya_api.conditions import ObservationReason, Phase, StepReason
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, FailedStart, PrewarmStatus
 from noctaya_core.standby.plan import memory_note
 
 from noctaya_operator.cluster.conditions import Verdict, open_failure, records_of
 from noctaya_operator.cluster.drift import owned_fields
-from noctaya_operator.cluster.symptoms import BackendState, Finding
+from noctaya_operator.cluster.symptoms import BackendState, Finding, finding
+from noctaya_operator.decide.copies.steps import NO_COPIES, CopyStep
 from noctaya_operator.decide.orders import Orders
 from noctaya_operator.decide.repair.effects import repair_progress, unrepaired
 from noctaya_operator.decide.rollout import Rollout
@@ -35,6 +36,7 @@ from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 
+AWAITS_COPY = "the model gets no accelerator where its weights are, and will start at a copy of them"
 _STANDBY_WAITS = "standby is not on yet: the engine changes when every gateway Pod has the new settings"
 
 
@@ -59,6 +61,7 @@ class Outcome:
     prewarm: PrewarmStatus | None = None
     retry_after: float | None = None
     """Seconds until a failed download is tried again."""
+    copies: CopyStep = NO_COPIES
     notes: Sequence[str] = ()
     failed_start: FailedStart | None = None
     activations: Sequence[ActivationRecord] = ()
@@ -82,12 +85,15 @@ def outcome_of(
     *,
     weights: WeightsDecision,
     rollout: Rollout,
+    copies: CopyStep,
     writes: Sequence[Write],
 ) -> Outcome:
     """Work out the outcome of a whole pass."""
     repair = orders.repair
     progress = repair_progress(facts, judgment, repair)
     found = progress or unrepaired(judgment, repair)
+    if copies.holds_requests:
+        found = finding(ObservationReason.SCHEDULING_DELAYED, AWAITS_COPY)
     is_repaired = progress is not None and isinstance(judgment.verdict, Failed)
 
     remaining_job = None if weights.replaced else facts.job
@@ -102,7 +108,7 @@ def outcome_of(
         prewarm = prewarm.model_copy(update={"retry": True})
 
     refusal = judgment.refusal
-    failed = failed_start(facts, judgment, found, held=orders.held)
+    failed = failed_start(facts, judgment, found, held=orders.held or copies.holds_requests)
     scaled_object = _scaled_object_after(writes, facts)
     notes = (
         *orders.plan.notes,
@@ -126,6 +132,7 @@ def outcome_of(
         refusal=refusal if refusal and (refusal.fails_requests or not fails_otherwise) else None,
         prewarm=prewarm,
         retry_after=weights.retry_after,
+        copies=copies,
         notes=list(filter(None, notes)),
         failed_start=failed,
         activations=_activations(facts, judgment, orders, found, job, has_failed=bool(in_force(failed))),

@@ -39,6 +39,7 @@ from noctaya_operator.kube.objects import (
 from noctaya_operator.kube.pods import node_of, template_of
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.chosen_files import LEFT_OUT, kept_by, lacks_files
+from noctaya_operator.plan.copy_record import CopyRecord, mount_of
 from noctaya_operator.plan.download import (
     REVISION_GONE,
     JobState,
@@ -202,25 +203,25 @@ def is_cache_lost(facts: Facts) -> bool:
         return bool(facts.job_pods) and (plan.consent.new_claim or cache.replace)
     # A download may rent a node, so a cache that was lost with its node is filled on demand.
     is_wanted = facts.backend.busy or not cache.replace_stranded
-    return is_wanted and claim_lost_at(facts.backend.claim, facts.job) is not None
+    return is_wanted and claim_lost_at(facts.backend.claim, facts.job, facts.copies) is not None
 
 
 def owner_delay(facts: Facts) -> float | None:
     """Count what is left of `OWNER_DELAY`. Only an update policy keeps the commit, so only it has to wait."""
-    lost = claim_lost_at(facts.objects.get(facts.plan.names.cache_claim), facts.job)
+    lost = claim_lost_at(facts.objects.get(facts.plan.names.cache_claim), facts.job, facts.copies)
     if facts.update is None or lost is None:
         return None
     left = OWNER_DELAY - (facts.now - lost).total_seconds()
     return left if left > 0 else None
 
 
-def claim_lost_at(claim: Object | None, job: Object | None) -> datetime | None:
+def claim_lost_at(claim: Object | None, job: Object | None, copies: CopyRecord | None) -> datetime | None:
     """Find when the claim that a Job has filled was deleted or replaced; None if it is still there."""
     done = completion_time(job)
     if claim is None or done is None or only_resolves(job or {}):
         return None
     made = created_at(claim, done)
-    return made if made > done else deleted_at(claim)
+    return made if made > done and not mount_of(copies, claim) else deleted_at(claim)
 
 
 def _state(plan: ServicePlan, job: Object | None) -> State:

@@ -78,6 +78,15 @@ class CacheFacts:
 
 
 @dataclass(frozen=True, kw_only=True)
+class CopyPlaces:
+    """Where the copies of a cache are. This is read only for a new volume, or when a copy is to be chosen."""
+
+    nodes: Sequence[Object] = ()
+    volumes: Mapping[int, Sequence[Object]] = field(default_factory=dict)
+    """The PersistentVolume of each copy, by its number."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class PlacingFacts:
     """What Events and nodes say about the Pods that have not started yet."""
 
@@ -162,6 +171,7 @@ class Facts(ServiceObjects, FrontendFacts):
     """How many caches of other services each node has. They are counted only for a new Job."""
     directory_node: str = ""
     """The node on which a download last filled the HostPath cache, also after its Job is gone."""
+    copy_places: CopyPlaces = field(default_factory=CopyPlaces)
     growing_classes: frozenset[str] = frozenset()
     """The StorageClasses that allow volume expansion."""
     claim_owner: str = ""

@@ -13,6 +13,7 @@ from noctaya_operator.cluster.crashes import is_loaded
 from noctaya_operator.cluster.symptoms import BackendState
 from noctaya_operator.kube.objects import Object, deleting, labels_of
 from noctaya_operator.kube.pods import active
+from noctaya_operator.object_names import ObjectNames
 from noctaya_operator.plan.revision import Update, inputs_of, stamp_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.watched import Watched, pods_of
@@ -25,6 +26,12 @@ class ServiceObjects(Watched):
     plan: ServicePlan
     """The intent's. What a pass decides about it is in `Orders.plan`."""
     update: Update | None = None
+
+    @cached_property
+    def names(self) -> ObjectNames:
+        """The usual names, with the claim that the plan mounts."""
+        planned = self.plan.names
+        return planned.swapped() if planned.jobs_swapped else planned
 
     @cached_property
     def revision(self) -> str:

@@ -37,8 +37,26 @@ def intend(watched: Watched, planner: Planner) -> Intent[ServicePlan]:
     choice = planner.plan(watched)
     if isinstance(choice.plan, PlanError):
         raise UpdateRefused(choice.plan, choice.update) if choice.update else choice.plan
-    plan, update = assign_jobs(choice.plan, choice.update, watched.objects)
+    plan, update = _at_mounted_copy(watched, choice.plan, choice.update)
+    plan, update = assign_jobs(plan, update, watched.objects)
     return _in_cluster(watched, plan, update)
+
+
+def _at_mounted_copy(
+    watched: Watched, plan: ServicePlan, update: Update | None
+) -> tuple[ServicePlan, Update | None]:
+    """Give all revisions the same claim, so that a change of the claim is no update."""
+    if watched.copies is None:
+        return plan, update
+    number = watched.copies.mounted
+    if update is not None:
+        update = replace(
+            update,
+            wanted_plan=update.wanted_plan and update.wanted_plan.at_copy(number),
+            good_plan=update.good_plan and update.good_plan.at_copy(number),
+            barred_plan=update.barred_plan and update.barred_plan.at_copy(number),
+        )
+    return plan.at_copy(number), update
 
 
 def intend_frontend(watched: Watched, document: Object, defaults: Defaults) -> Intent[FrontendPlan]:

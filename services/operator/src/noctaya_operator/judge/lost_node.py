@@ -7,9 +7,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
+from noctaya_api.v1alpha1.llmservice_copies import CopyState
+
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.kube.objects import Object, condition_holds, key_of
 from noctaya_operator.kube.pods import devices_of, node_of, template_of
+from noctaya_operator.plan.copy_record import copy_limit
 from noctaya_operator.room.placement import can_mount, can_run, tolerated
 
 _TAINTS: Final = frozenset({"node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"})
@@ -33,14 +36,14 @@ def describe_loss(facts: Facts, name: str, node: Object | None) -> LostNode:
     if node is None:
         return LostNode(name=name, stays="the operator can't read nodes")
     plan = facts.plan
-    volumes = facts.other_nodes.volumes
+    volumes = _binding_volumes(facts)
     others = [other for other in facts.other_nodes.nodes if key_of(other).name != name]
     # The affinity between replicas also counts a Pod that is terminating.
     shares_node = plan.kept_on_one_node and any(node_of([pod]) == name for pod in facts.engines)
     only_there = (
         bool(others) and can_mount(node, volumes) and not any(can_mount(each, volumes) for each in others)
     )
-    if plan.node == name or shares_node or only_there:
+    if plan.node == name or (shares_node and not _can_change_claim(facts)) or only_there:
         return LostNode(name=name, has_weights=True, stays="the weights are tied to that node")
     pod = template_of(facts.deployment).get("spec") or {}
     taints = [
@@ -61,8 +64,27 @@ def has_other_node(facts: Facts, name: str) -> bool:
     pod = template_of(facts.deployment).get("spec") or {}
     if pod.get("nodeName"):
         return False
-    listed = facts.other_nodes
-    return any(_suits(pod, node, listed.volumes) for node in listed.nodes if key_of(node).name != name)
+    volumes = _binding_volumes(facts)
+    return any(_suits(pod, node, volumes) for node in facts.other_nodes.nodes if key_of(node).name != name)
+
+
+def _binding_volumes(facts: Facts) -> Sequence[Object]:
+    """List the volumes that the next replica would have to reach."""
+    return () if _can_change_claim(facts) else facts.other_nodes.volumes
+
+
+def _can_change_claim(facts: Facts) -> bool:
+    """Tell whether the cache has another complete copy, or may get one."""
+    shown = facts.status.cache.copies if facts.status.cache else []
+    if any(each.state is CopyState.COMPLETE and not each.mounted for each in shown):
+        return True
+    failure = facts.copies.failure if facts.copies else None
+    is_paused = failure is not None and facts.now < failure.retry_at
+    return (
+        copy_limit(facts.service) > 1
+        and not is_paused
+        and any(each.state is CopyState.COMPLETE for each in shown)
+    )
 
 
 def _suits(pod: Object, node: Object, volumes: Sequence[Object]) -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from noctaya_operator.facts.cache_home import CacheHome, cache_home
+from noctaya_operator.facts.copies import known_place, own_claims, uses_copies, waiting_pod
 from noctaya_operator.facts.engine_nodes import (
     adapters_need_site,
     downloading_node,
@@ -16,7 +17,7 @@ from noctaya_operator.facts.engine_nodes import (
     suits_engine,
     why_misplaced,
 )
-from noctaya_operator.facts.facts import CacheFacts, NodeList
+from noctaya_operator.facts.facts import CacheFacts, CopyPlaces, NodeList
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.facts.stranded import (
     MARKER_GRACE,
@@ -35,6 +36,7 @@ from noctaya_operator.kube.resources import NODES, PVCS
 from noctaya_operator.observe.node_reads import NodeReads, list_nodes
 from noctaya_operator.observe.pruning import keep_any_node
 from noctaya_operator.observe.read_cache import Rechecks
+from noctaya_operator.plan.copy_record import FIRST, copy_limit
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.service import ServicePlan
 
@@ -79,6 +81,24 @@ class CacheNodes:
             node_lost=await self._is_emptied(service, rechecks) or await self._is_node_lost(service),
             pull_on=await self._node_for_pull(service, rechecks),
         )
+
+    async def of_copies(self, service: ServiceObjects) -> CopyPlaces:
+        """Read where the copies of a cache are, as far as this pass needs that."""
+        if not uses_copies(service):
+            only = service.backend.claim
+            is_new = only and SELECTED_NODE in annotations_of(only) and not known_place(service, only)
+            if not (is_new and service.plan.has_local_claim):
+                return CopyPlaces()
+            return CopyPlaces(volumes={FIRST: await self._reads.volumes_of(only, RECHECK)})
+        claims = own_claims(service)
+        has_choice = waiting_pod(service) is not None or len(claims) > copy_limit(service.service)
+        volumes = {
+            number: await self._reads.volumes_of(claim, RECHECK)
+            for number, claim in claims.items()
+            if has_choice or not known_place(service, claim)
+        }
+        nodes = (await self._reads.all_nodes(RECHECK)).value if has_choice else None
+        return CopyPlaces(nodes=nodes or (), volumes=volumes)
 
     async def _list(self, claim: Object | None, max_age: float) -> NodeList:
         nodes = await self._reads.all_nodes(max_age)

@@ -51,6 +51,7 @@ from noctaya_operator.observe.shared_gateways import SharedGateways
 from noctaya_operator.observe.update_fits import UpdateFits
 from noctaya_operator.older_words import with_newer_fields
 from noctaya_operator.ownership import service_of_weights
+from noctaya_operator.plan.copy_record import NUMBERS, copy_limit, stored_copies
 from noctaya_operator.plan.download import JobState, Report, job_state
 from noctaya_operator.plan.error import StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -103,6 +104,9 @@ class Observer:
         named = ObjectNames(service=key.name, namespace=key.namespace)
         status = with_newer_fields(stored_status(LLMServiceStatus, service))
         objects = {ref: obj for ref in named.all() if (obj := self.live.cached(ref)) is not None}
+        copies = stored_copies(named, objects)
+        if copies is not None or copy_limit(service) > 1:
+            objects |= {ref: obj for ref in map(named.claim_of, NUMBERS) if (obj := self.live.cached(ref))}
         scaler_answers = any(
             endpoints["readyEndpoints"]
             and labels_of(endpoints).get(SLICE_SERVICE) == named.scaler_service.key.name
@@ -117,6 +121,7 @@ class Observer:
             status=status,
             objects=objects,
             pods=pods,
+            copies=copies,
             hpa=caches.get(HPAS, Key(key.namespace, str(hpa_name or named.hpa_name))),
             keda_installed=not caches.reflectors[SCALED_OBJECTS].absent,
             scaler_answers=scaler_answers,
@@ -180,6 +185,7 @@ class Observer:
             cache=cache,
             directory_node=self.census.directory_node(service),
             cached_models=cached_models or {},
+            copy_places=await self.cache_nodes.of_copies(service),
             growing_classes=self.caches.growing_classes(),
             claim_owner=owner if self.caches.get(LLM_SERVICES, Key(key.namespace, owner)) else "",
             volume_contested=volume_contested,

@@ -93,9 +93,14 @@ class ServicePlan(FrontendPlan):
         return self.adapters is not None and not self.adapters.is_settled
 
     @property
+    def has_local_claim(self) -> bool:
+        """Whether its strategy is NodeLocalPVC."""
+        return self.cache is not None and self.cache.one_node
+
+    @property
     def kept_on_one_node(self) -> bool:
         """Whether replicas must share a node, because the cache can't be mounted on a second one."""
-        return self.cache is not None and self.cache.one_node and self.scaling.max > 1
+        return self.has_local_claim and self.scaling.max > 1
 
     @property
     def replicas_download(self) -> bool:
@@ -148,6 +153,13 @@ class ServicePlan(FrontendPlan):
         if self.prewarm is None or self.prewarm.per_replica:
             return self
         return replace(self, prewarm=replace(self.prewarm, served_revision=commit))
+
+    def at_copy(self, number: int) -> ServicePlan:
+        """Make the plan that mounts this copy of the cache, if its strategy has copies."""
+        if self.cache is None or not self.cache.one_node:
+            return self
+        names = replace(self.names, copy=number)
+        return replace(self, names=names, cache=replace(self.cache, claim_name=names.cache_claim.key.name))
 
     def _engine_objects(self) -> dict[ObjectRef, StepReason]:
         names, own_claim = self.names, self.cache is not None and self.cache.access_mode is not None

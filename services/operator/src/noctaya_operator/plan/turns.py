@@ -66,6 +66,8 @@ class TurnOrders:
     """The copy of its cache to mount, because its Pod has or gets room there; may be the mounted one."""
     free_nodes: tuple[str, ...] = ()
     """While no copy has free room for its Pod: the running nodes that have."""
+    turn_nodes: tuple[str, ...] = ()
+    """While it is shut out: the nodes without a copy on which other services could yield."""
     shut_out: bool = False
     """Whether no copy has room for its Pod that is free, or that a turn can free."""
     stop: StopStatus | None = None

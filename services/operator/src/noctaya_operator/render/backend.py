@@ -97,6 +97,7 @@ def render_backend(plan: ServicePlan) -> Object:
     metadata = non_empty(labels=labels, annotations=queue_annotations(plan) | claimed | launched | files)
     if standby is not None:
         metadata["labels"], pod = labels | STANDBY_LABELS, supervised_pod(pod, plan, standby)
+    metadata["labels"] = metadata["labels"] | plan.names.copy_labels
     if plan.replicas_download:
         metadata["labels"] = metadata["labels"] | {names.LABEL_PER_REPLICA: "true"}
     spec = {
@@ -210,9 +211,12 @@ def beside_the_weights(plan: ServicePlan, *, for_job: bool = False) -> Object:
     """Affinity to the node that already mounts the claim. The first Pod, which finds no other, may go
     anywhere: a Pod that matches its own term is let through."""
     users = {names.LABEL_MANAGED_BY: names.MANAGED_BY, names.LABEL_LLMSERVICE: plan.names.service}
-    selector: Object = {"matchLabels": users}
+    selector: Object = {"matchLabels": users | plan.names.copy_labels}
     if for_job:  # it may run beside replicas that have their own weights, on nodes that the claim can't reach
         selector["matchExpressions"] = [{"key": names.LABEL_PER_REPLICA, "operator": "DoesNotExist"}]
+    if plan.names.copy == 1:  # the Pods of other copies are on other nodes
+        unlabelled = {"key": names.LABEL_CACHE_COPY, "operator": "DoesNotExist"}
+        selector.setdefault("matchExpressions", []).append(unlabelled)
     term = {"labelSelector": selector, "topologyKey": "kubernetes.io/hostname"}
     return {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
 

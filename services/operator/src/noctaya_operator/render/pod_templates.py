@@ -77,6 +77,9 @@ def _with_layers(obj: Object, templates: PodTemplates) -> Object:
             inherited = [Layer(layer.source, _for_prewarm(layer.template)) for layer in templates.engine]
             if only_resolves(obj) or checks_on_any_node(obj):
                 inherited = list(map(_on_any_node, inherited))
+            steps = obj["spec"]["template"]["spec"].get("initContainers", ())
+            if any(step["name"] == names.CONTAINER_ADAPTERS for step in steps):
+                obj = _merged(obj, _for_sidecar(templates, names.CONTAINER_ADAPTERS))
             return _merged(_merged(obj, templates.prewarm), inherited)
     if has_download(obj):
         obj = _merged(obj, _for_sidecar(templates, names.CONTAINER_PREWARM))

@@ -133,7 +133,7 @@ def job_template(plan: ServicePlan, pod: Object) -> Object:
     """Render the Pod template of a Job that runs the agent."""
     # All Jobs that reach the source have the same labels, by which network policies select them.
     usual = plan.names.spare_job if plan.names.jobs_swapped else plan.names.prewarm_job
-    labels = workload_labels(usual, names.LABEL_LLMSERVICE, plan.names.service)
+    labels = workload_labels(usual, names.LABEL_LLMSERVICE, plan.names.service) | plan.names.copy_labels
     # A mesh's proxy would start after the init containers that download, and keep the Job from ending.
     return {"metadata": without_mesh(labels, queue_annotations(plan)), "spec": pod}
 
@@ -151,7 +151,9 @@ def job_pod(plan: ServicePlan, security_context: Object, *, restarts: bool) -> O
 def weights_hash(plan: ServicePlan, prewarm: Prewarm) -> str:
     """Identify the weights of a Job, and their place."""
     source, cache = plan.source, plan.cache
-    volume = (cache.host_path or cache.claim_name if cache else "") or plan.names.cache_claim.key.name
+    volume = names.cache_claim_name(plan.names.service)  # it stands for each copy
+    if cache is not None and (cache.host_path or cache.shared):
+        volume = cache.host_path or cache.claim_name
     return data_hash(
         scheme=source.scheme,
         path=prewarm.what,

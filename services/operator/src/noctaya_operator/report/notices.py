@@ -38,7 +38,7 @@ from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_core.cluster.waits import WAITS, Outlook
 
 from noctaya_operator.cluster.conditions import FAILURE_DELAY, failure_of
-from noctaya_operator.decide.outcome import Outcome
+from noctaya_operator.decide.outcome import AWAITS_COPY, Outcome
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.facts.pod_wait import SENTENCES
 from noctaya_operator.judge.outage import OF_REQUESTS
@@ -114,7 +114,7 @@ def notices_of(
 ) -> tuple[Notices, float | None]:
     """Make the notices for the new `status`, and count the seconds until time alone changes one."""
     engine = outcome.orders.plan.engine
-    hold = update_hold(facts, outcome) or repair_hold(facts, outcome)
+    hold = copy_hold(outcome) or update_hold(facts, outcome) or repair_hold(facts, outcome)
     why, wait = next(_failures(facts, outcome, status), (None, 0.0))
     is_withheld = wait > 0 or (hold is not None and hold.hides_failures)
     failure = None if why is None or is_withheld else why[:LIMIT].strip()
@@ -237,6 +237,13 @@ class UpdateHold:
         if turn is not None and (turn.queued or turn.drain):
             return turn
         return TurnNotice(message=self.message, update=True, renewal=renewal_at(now))
+
+
+def copy_hold(outcome: Outcome) -> UpdateHold | None:
+    """Let requests wait while the weights are copied to where an accelerator is."""
+    if not outcome.copies.holds_requests or outcome.orders.plan.override.asleep:
+        return None
+    return UpdateHold(message=AWAITS_COPY, hides_failures=True, requeue_after=RENEW_SECONDS)
 
 
 def update_hold(facts: FrontendFacts, outcome: Outcome) -> UpdateHold | None:

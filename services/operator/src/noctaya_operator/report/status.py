@@ -53,6 +53,7 @@ from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.error import KedaAbsent, PlanError, StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.report.copies import cache_status
 from noctaya_operator.report.document import why_no_fallback
 from noctaya_operator.report.ignored_settings import ignored_settings
 from noctaya_operator.report.last_failure import last_failure, shown_repair
@@ -149,6 +150,7 @@ def succeeded(facts: Facts, outcome: Outcome) -> LLMServiceStatus:
         repair=shown_repair(facts, outcome.orders.repair),
         model=_model(before, facts.plan, outcome),
         prewarm=outcome.prewarm,
+        cache=cache_status(facts, outcome),
         last_activation=next(iter(outcome.activations), None),
         recent_activations=recent(outcome.activations),
     )

@@ -33,10 +33,11 @@ from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.jobs import brings
 from noctaya_operator.judge.adapters import batch_results, job_of, loaded_replicas, start_deadline
 from noctaya_operator.judge.judgment import Judgment
-from noctaya_operator.kube.objects import Object, controlled_by, deleting, uid_of
+from noctaya_operator.kube.objects import Object, controlled_by, deleting
 from noctaya_operator.kube.pods import container_status, state_of, template_of
 from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Batch, Presence, Task, launch_id
 from noctaya_operator.plan.adapters import AdapterPlan, results_of
+from noctaya_operator.plan.copy_record import adapter_volume
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.hashes import short_hash
 from noctaya_operator.plan.service import ServicePlan
@@ -126,7 +127,7 @@ def _has_weights(revision: _Revision, facts: Facts, weights: WeightsDecision) ->
 
 def _awaits_refill(plan: ServicePlan, facts: Facts) -> bool:
     claim, job = map(facts.objects.get, (plan.names.cache_claim, plan.names.prewarm_job))
-    return claim_lost_at(claim, job) is not None
+    return claim_lost_at(claim, job, facts.copies) is not None
 
 
 def _replicas(key: str, record: AdapterRecord, facts: Facts) -> list[Object]:
@@ -185,7 +186,8 @@ def _with_revision(
     plan, adapters = revision
     key = adapters.key
     base = record.bases.get(key, adapters.base)
-    volume = short_hash([uid_of(_claim(plan, facts)), plan.node, refill]) if base.cache else ""
+    claim = adapter_volume(facts.copies, _claim(plan, facts), key)
+    volume = short_hash([claim, plan.node, refill]) if base.cache else ""
     base = with_losses(base, volume, _replicas(key, record, facts), facts.now)
     record = _with_base(record, key, base)
 

@@ -50,8 +50,8 @@ _DONE_BY_CHECK: Final = {
 """The steps that the check takes itself. It renames damaged weights that the engine will download again."""
 
 
-def next_repair(facts: Facts, judgment: Judgment) -> RepairStatus | None:
-    """Advance the stored repair, or begin one."""
+def next_repair(facts: Facts, judgment: Judgment, *, awaits_copy: bool = False) -> RepairStatus | None:
+    """Advance the stored repair, or begin one. A node stays avoided while the Pod `awaits_copy`."""
     repair = stored_repair(facts)
     if facts.plan.names.backend_service not in facts.objects:
         return repair  # a step that can't be recorded could be repeated for ever
@@ -61,7 +61,9 @@ def next_repair(facts: Facts, judgment: Judgment) -> RepairStatus | None:
         return _take(RepairStep.REFILL, _new(facts, repair), facts)
 
     if repair is not None:
-        repair = _follow(_with_avoided_node(repair, facts, judgment), facts, judgment)
+        if not awaits_copy:
+            repair = _with_avoided_node(repair, facts, judgment)
+        repair = _follow(repair, facts, judgment)
         if repair.state is RepairState.REPAIRING:
             return repair
     found = blame_among(witnesses(facts, judgment, repair))

@@ -19,6 +19,7 @@ class CopyChoice(NamedTuple):
 
     claim: str = ""
     free_nodes: tuple[str, ...] = ()
+    turn_nodes: tuple[str, ...] = ()
     shut_out: bool = False
 
 
@@ -52,10 +53,15 @@ class CopyChooser:
         gets_no_turn = not service.policy.scaling.turns or (
             wait is not None and wait.obstacle in {Obstacle.TOO_FEW, Obstacle.KEPT}
         )
+        shut_out = gets_no_turn or not claim_at
+        could_take_turn = shut_out and service.policy.scaling.turns
+        options = room.nodes.fit(alternatives.anywhere).options if could_take_turn else ()
+        turn_nodes = {option.node for option in options if self._can_be_freed(option)}
         return CopyChoice(
             reserved,
             free_nodes=tuple(node for node in elsewhere if node in room.nodes.loads),
-            shut_out=gets_no_turn or not claim_at,
+            turn_nodes=tuple(sorted(turn_nodes - claim_at.keys())),
+            shut_out=shut_out,
         )
 
     def _free_nodes(self, options: Iterable[Option]) -> list[str]:
@@ -66,10 +72,21 @@ class CopyChooser:
             return False
         return all(need <= self._unused[place] for place, need in option.needs.items())
 
+    def _can_be_freed(self, option: Option) -> bool:
+        return all(need <= self._unkept[place] for place, need in option.needs.items())
+
     @cached_property
     def _unused(self) -> Counter[Place]:
+        return self._left_by(self._contenders)
+
+    @cached_property
+    def _unkept(self) -> Counter[Place]:
+        kept = (each for each in self._contenders if each.pinned or each.minimum or each.always_on)
+        return self._left_by(each for each in kept if not each.warm)
+
+    def _left_by(self, contenders: Iterable[Contender]) -> Counter[Place]:
         unused = Counter(self._room.capacity)
-        for contender in self._contenders:
+        for contender in contenders:
             for replica in contender.replicas or ():
                 unused.subtract(replica.uses)
         return unused

@@ -1,0 +1,1 @@
+"""Decides which copy of a cache is mounted, filled or deleted. Begin at `steps.py`."""
