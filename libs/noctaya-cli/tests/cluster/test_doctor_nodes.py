@@ -231,3 +231,6 @@ def test_a_gpu_that_no_model_selects(api: FakeApi, cluster: Cluster) -> None:
     cluster_with(api, "fixed")
     use(api, {"resourceName": GPU, "nodeSelector": {PRODUCT: "NVIDIA-A10"}})
     assert f"no model selects {NAME}" in said(api, cluster)
+    for second, is_named in (("NVIDIA-L4", False), ("Tesla-T4", True)):
+        use(api, {"resourceName": GPU, "nodeSelectorIn": {PRODUCT: ["NVIDIA-A10", second]}})
+        assert ("no model selects" in said(api, cluster)) == is_named

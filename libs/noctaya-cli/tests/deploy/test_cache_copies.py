@@ -8,6 +8,8 @@ from .conftest import Deploy
 from .samples import gpu_node
 from .store import NODES, OWN_SERVICES, SERVICE, Store, specs
 from .test_pools import TYPE, node_pool
+from .test_recipes import deploy_arguments
+from .test_rented_guide import pieces
 from .test_replicas import chat, engine, fill_defaults
 
 CHAT = f"{OWN_SERVICES}/chat"
@@ -89,3 +91,16 @@ def test_copies_are_suggested_for_several_zones(
 ) -> None:
     api.collections |= {NODES: [], NODE_POOLS: [node_pool("gpu", {TYPE: "g6.xlarge"} | zones)]}
     assert ("one zone; with --cache-copies 2" in deploy().stdout) == is_suggested
+
+
+def test_the_command_of_the_guide(api: Store, deploy: Deploy) -> None:
+    uri, *options = deploy_arguments("guides/gpu-nodes", "hf://")
+    deploy(*options, uri=uri)
+    assert specs(api)["chat"]["cache"]["maxCopies"] == 2
+
+
+def test_the_file_of_the_guide(api: Store, apply: Deploy) -> None:
+    api.collections |= {NODES: [], NODE_POOLS: [node_pool("gpu", {TYPE: "g6.xlarge g5.xlarge"})]}
+    (models,) = pieces("gpu-nodes")
+    apply(models)
+    assert specs(api)["chat"]["cache"]["maxCopies"] == 2

@@ -97,6 +97,16 @@ def test_a_claim_replaces_a_model_only_if_it_exists(api: Store, offline: Deploy)
     assert specs(api)["chat"]["cache"]["strategy"] == "PerReplica"
 
 
+def test_a_claim_as_the_source_has_no_cache_copies(api: Store, offline: Deploy) -> None:
+    text = "models:\n  chat: {source: '%s', localCopy: weights, cacheCopies: %d}"
+    offline(text % (TAGGED, 2))
+    assert specs(api)["chat"]["cache"]["maxCopies"] == 2
+    api.objects["/api/v1/namespaces/models/persistentvolumeclaims/store"] = {"metadata": {"name": "store"}}
+    assert "does not download pvc://store" in offline(text % ("pvc://store", 2), code=1).stderr
+    offline(text % ("pvc://store", 1), "--prune")
+    assert "maxCopies" not in specs(api)["chat"]["cache"]
+
+
 def test_a_mirrored_image_keeps_its_build_and_its_variables(api: Store, offline: Deploy) -> None:
     offline(models(TAGGED))
     public = container(api, CHAT)
