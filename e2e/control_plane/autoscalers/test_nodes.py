@@ -8,16 +8,20 @@ import pytest
 from noctaya_api import names
 from noctaya_apiserver.installed import USER
 from noctaya_kit import Object, during, until
+from noctaya_operator.render.affinity import off_node
 from noctaya_wake import MODELS
 from noctaya_wake.deployed import LARGE, SMALL
+from noctaya_wake.machines import ZONE
 from noctaya_wake.rented.fleet import PLAIN, RentedFleet
-from noctaya_wake.rented.karpenter import GENERAL, GPU_POOLS
+from noctaya_wake.rented.karpenter import GENERAL, GPU_POOLS, ZONES
 from noctaya_wake.rented.kueue import QUEUE_LABEL, WORKLOADS, running_kueue, set_quota
 
 pytestmark = pytest.mark.timeout(1200)
 
 BRIEFLY = {"sleepAfter": "5s"}
 GATEWAY = f"{names.LABEL_GATEWAY}="
+FAMILY = "karpenter.k8s.aws/instance-family"
+INSTANCE_TYPE = "node.kubernetes.io/instance-type"
 ROUNDS = 20
 LONG_SECONDS = 300
 
@@ -34,7 +38,7 @@ def running_pod(fleet: RentedFleet, model: str, container: str = names.CONTAINER
         running = (pod for pod in found if pod["status"]["phase"] == "Running")
         return next((pod for pod in running if pod["spec"]["containers"][0]["name"] == container), None)
 
-    return until(look, what=f"the container {container} of {model}", every=0.5)
+    return until(look, what=f"the container {container} of {model}", within=LONG_SECONDS, every=0.5)
 
 
 def await_cause(fleet: RentedFleet, model: str, cause: str) -> str:
@@ -113,6 +117,55 @@ def test_a_request_brings_a_node_of_the_right_pool_and_silence_removes_it(
         if not kills:
             assert "node" in fleet.world().status(model)["lastActivation"]["durations"]
     assert_operator_rests(fleet)
+
+
+def node_labels(fleet: RentedFleet, pod: Object) -> Object:
+    labels: Object = fleet.api.get(f"/api/v1/nodes/{pod['spec']['nodeName']}")["metadata"]["labels"]
+    return labels
+
+
+def test_a_model_wakes_without_its_first_family_and_then_without_its_zone(fleet: RentedFleet) -> None:
+    def wake() -> tuple[str, str]:
+        """Get an answer, see all GPU nodes go, and return the family and the zone that answered."""
+        answer = fleet.ask("small")
+        labels = node_labels(fleet, running_pod(fleet, "small"))
+        assert_whole(answer)
+        await_sleep(fleet, "small")
+        return labels[FAMILY], labels[ZONE]
+
+    fleet.karpenter.set_pool("l4", cards=["l4", "a10g"])
+    model = {"source": SMALL, "nodeSelector": {FAMILY: ["g6", "g5"]}, **BRIEFLY}
+    fleet.deploy({"small": model}, "--cache-copies=2")
+    await_sleep(fleet, "small")
+    family, zone = wake()
+    assert family == "g6"
+
+    fleet.karpenter.set_pool("l4", cards=["a10g"])
+    assert wake() == ("g5", zone)
+    assert len(fleet.api.items(f"/api/v1/namespaces/{MODELS}/persistentvolumeclaims")) == 1
+
+    (other_zone,) = set(ZONES) - {zone}
+    fleet.karpenter.set_pool("l4", cards=["a10g"], zones=[other_zone])
+    assert wake() == ("g5", other_zone)
+    copies = fleet.world().status("small")["cache"]["copies"]
+    assert [each["state"] for each in copies] == ["Complete", "Complete"]
+    assert_operator_rests(fleet)
+
+
+def test_a_pod_that_avoids_a_node_as_a_repair_does_gets_a_new_one(fleet: RentedFleet) -> None:
+    def placed(other_than: str = "") -> Object | None:
+        found = fleet.api.items("/api/v1/namespaces/default/pods")
+        return next((pod for pod in found if pod["spec"].get("nodeName", other_than) != other_than), None)
+
+    # With one zone, Karpenter has to go on to the affinity's second term.
+    fleet.karpenter.set_pool("l4", cards=["l4", "a10g"], zones=ZONES[:1])
+    fleet.scale_plain(1)
+    first = until(placed, what="the first node", every=0.5)
+    node = first["spec"]["nodeName"]
+    labels = {key: node_labels(fleet, first)[key] for key in (ZONE, INSTANCE_TYPE)}
+    fleet.api.merge(PLAIN, {"spec": off_node(fleet.api.get(PLAIN), node, labels)["spec"]})
+    second = until(lambda: placed(other_than=node), what="another node", every=0.5)
+    assert node_labels(fleet, second)[FAMILY] == "g5"
 
 
 def test_a_request_waits_at_the_limit_of_a_pool_and_the_status_says_so(fleet: RentedFleet) -> None:

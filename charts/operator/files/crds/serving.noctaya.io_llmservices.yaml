@@ -1709,6 +1709,12 @@ spec:
                 description: The current or last repair of the weights, the kernels or the choice of a
                   node.
                 properties:
+                  avoidedLabels:
+                    additionalProperties:
+                      type: string
+                    description: The zone and instance type of that node, if they stand for its name.
+                      Karpenter adds no node for a Pod that names one.
+                    type: object
                   avoidedNode:
                     description: The node that new replicas stay away from.
                     type: string

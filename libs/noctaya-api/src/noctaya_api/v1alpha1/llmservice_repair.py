@@ -60,6 +60,11 @@ class RepairStatus(KubeModel):
     weights: str = Field(description="Identifies the weights and their place.")
     node: str | None = Field(default=None, description="The node on which the engine failed.")
     avoided_node: str | None = Field(default=None, description="The node that new replicas stay away from.")
+    avoided_labels: dict[str, str] | None = Field(
+        default=None,
+        description="The zone and instance type of that node, if they stand for its name. Karpenter adds no "
+        "node for a Pod that names one.",
+    )
     commit: str | None = Field(default=None, description="The commit that a download asks for first.")
     job: str | None = Field(default=None, description="UID of the Job whose download is repeated.")
     obstacle: str | None = Field(default=None, description="Why the download fails.")

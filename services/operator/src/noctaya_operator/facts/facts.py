@@ -154,7 +154,7 @@ class Facts(ServiceObjects, FrontendFacts):
     unready_nodes: Mapping[str, Object | None] = field(default_factory=dict)
     """Those that have a replica or the weights, in the order of their names; None if one can't be read."""
     other_nodes: NodeList = field(default_factory=NodeList)
-    """Read only beside an unready node, after a failed start, or before a replica is replaced."""
+    """Read only beside an unready or avoided node, after a failed start, or before a replica is replaced."""
     engine_logs: Mapping[str, str] = field(default_factory=dict)
     """Masked excerpts of the engines that are being replaced, by the name of the Pod."""
     namespace_labels: Mapping[str, str] = field(default_factory=dict)

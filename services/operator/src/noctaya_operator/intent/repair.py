@@ -45,11 +45,17 @@ def replaced_pod(watched: Watched) -> Key | None:
     return Key(watched.names.namespace, repair.replaced.pod) if repair and repair.replaced else None
 
 
+def avoids_node(watched: Watched) -> bool:
+    """Tell whether the recorded repair keeps replicas off a node."""
+    repair = stored_repair(watched)
+    return repair is not None and repair.avoided_node is not None
+
+
 def plan_in_repair(plan: ServicePlan, repair: RepairStatus | None) -> ServicePlan:
     """Make the plan that carries a repair out."""
     if repair is None:
         return plan
-    plan = replace(plan, avoided_node=repair.avoided_node or "")
+    plan = replace(plan, avoided_node=repair.avoided_node or "", avoided_labels=repair.avoided_labels)
     if plan.prewarm is None or not is_downloading(repair):
         return plan
     prewarm = replace(plan.prewarm, repairs=True, served_revision=repair.commit or "")

@@ -25,7 +25,7 @@ from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.facts.replica_download import downloading_pods, replica_downloads
 from noctaya_operator.facts.suspects import accused_pods
 from noctaya_operator.intent.intent import Intent
-from noctaya_operator.intent.repair import replaced_pod
+from noctaya_operator.intent.repair import avoids_node, replaced_pod
 from noctaya_operator.kinds import LLM_SERVICES, SCALED_OBJECTS
 from noctaya_operator.kube.errors import Forbidden
 from noctaya_operator.kube.objects import Key, Object, key_of, labels_of
@@ -160,7 +160,8 @@ class Observer:
         usage = await self.meter.read(service, plan.placement.gateway, rechecks)
         accused = accused_pods(service, usage.health or ())
         engine_logs = await lookups.engine_logs(accused, replaced_pod(service))
-        other_nodes = await self.lost_nodes.others(service) if may_move or accused else NodeList()
+        needs_nodes = may_move or accused or (placing.wait and avoids_node(service))
+        other_nodes = await self.lost_nodes.others(service) if needs_nodes else NodeList()
         owner = service_of_weights(service.objects.get(plan.shared_claim, {})) if plan.shared_claim else ""
         # This comes after the last await, so it includes what all other passes have decided.
         cached_models = self.census.count(service.now, besides=key) if _places_job(service, cache) else None

@@ -80,6 +80,8 @@ class ServicePlan(FrontendPlan):
     """Set by the decision, which knows the nodes. None leaves the download to the runtime's placement."""
     avoided_node: str = ""
     """Set by a repair: the node on which the engine has failed to start."""
+    avoided_labels: Mapping[str, str] | None = None
+    """The labels by which that node is avoided; None to avoid it by its name."""
     adapters: AdapterPlan | None = None
 
     @property

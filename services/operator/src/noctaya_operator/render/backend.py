@@ -12,7 +12,6 @@ the hook runs in the engine's container, and has only what its image has.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from copy import deepcopy
 from typing import Final
 
 from noctaya_api import names
@@ -226,20 +225,6 @@ def on_node(*nodes: str) -> Object:
     fields = ({"key": "metadata.name", "operator": "In", "values": [name]} for name in nodes)
     terms = {"nodeSelectorTerms": [{"matchFields": [field]} for field in fields]}
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
-
-
-def off_node(deployment: Object, node: str) -> Object:
-    """Keep a Deployment's Pods off a node, within whatever affinity they have."""
-    deployment = deepcopy(deployment)
-    affinity = (
-        deployment["spec"]["template"]["spec"].setdefault("affinity", {}).setdefault("nodeAffinity", {})
-    )
-    required = affinity.setdefault("requiredDuringSchedulingIgnoredDuringExecution", {})
-    for term in required.setdefault("nodeSelectorTerms", [{}]):
-        term.setdefault("matchFields", []).append(
-            {"key": "metadata.name", "operator": "NotIn", "values": [node]}
-        )
-    return deployment
 
 
 def _serving(plan: ServicePlan, mounts: list[Object]) -> Object:

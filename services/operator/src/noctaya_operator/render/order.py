@@ -17,9 +17,9 @@ from noctaya_operator.plan.autoscaling import Autoscaling, usual_autoscaling
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.adapters import render_adapter_record
+from noctaya_operator.render.affinity import off_node
 from noctaya_operator.render.autoscaling import render_scaled_object
 from noctaya_operator.render.backend import (
-    off_node,
     on_node,
     render_backend,
     render_backend_pods_service,
@@ -129,7 +129,7 @@ def render_deployment(plan: ServicePlan, labels: Mapping[str, str]) -> Rendered:
     """Render the engine's Deployment. The `labels` go on it and on its Pods."""
     bare = customized(render_backend(plan), plan.defaults, plan.pod_templates)
     if plan.avoided_node:
-        bare = off_node(bare, plan.avoided_node)
+        bare = off_node(bare, plan.avoided_node, plan.avoided_labels)
     if labels:
         bare = _labelled(bare, labels)
     return Rendered(

@@ -34,9 +34,11 @@ class RentedFleet(DeployedFleet):
 
     def _start(self) -> None:
         # Karpenter and KEDA's adapter serve their metrics on all addresses. No download works after this.
-        have_programs("kube-scheduler", "helm", "karpenter", "kwok", *self._further_programs)
+        programs = ("kube-scheduler", "helm", "karpenter", "kwok", *self._further_programs)
+        have_programs(*programs)
         for module, version in (("karpenter", KARPENTER), ("kwok", KWOK), ("kueue", KUEUE)):
-            go_source(f"sigs.k8s.io/{module}", version)
+            if module in programs:
+                go_source(f"sigs.k8s.io/{module}", version)
         self._stack.enter_context(only_loopback())
         super()._start()
 

@@ -16,6 +16,17 @@ labels:
   instance-gpu-count: "1"
   instance-gpu-memory: "22888"
 ---
+name: g5.4xlarge
+price: 1.6
+zones: [zone-a, zone-b]
+resources: {cpu: "16", memory: 64Gi, nvidia.com/gpu: "1"}
+labels:
+  instance-family: g5
+  instance-gpu-name: a10g
+  instance-gpu-manufacturer: nvidia
+  instance-gpu-count: "1"
+  instance-gpu-memory: "22888"
+---
 # A cache in the other zone would keep a model from this card.
 name: p5.4xlarge
 price: 6.9

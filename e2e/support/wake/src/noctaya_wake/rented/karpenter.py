@@ -1,6 +1,7 @@
 """Karpenter with its kwok provider, kwok, which keeps the nodes ready, and kube-scheduler, as processes."""
 
 import json
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
@@ -20,6 +21,7 @@ API: Final = "/apis/karpenter.sh/v1"
 POOL: Final = "karpenter.sh/nodepool"
 GENERAL: Final = "general"
 GPU_POOLS: Final = ("l4", "h100")
+ZONES: Final = ("zone-a", "zone-b")
 PRICE_SHARES: Final = {"on-demand": 1.0, "spot": 0.3}
 ROUNDS: Final = "karpenter_voluntary_disruption_decision_evaluation_duration_seconds_count"
 STAGES: Final = ("fast/node-initialize.yaml", "heartbeat-with-lease/node-heartbeat-with-lease.yaml")
@@ -53,14 +55,23 @@ class Karpenter:
         for name in (GENERAL, *GPU_POOLS):
             self.set_pool(name)
 
-    def set_pool(self, name: str, *, gpus: int = 8, spot: bool = False) -> None:
+    def set_pool(
+        self,
+        name: str,
+        *,
+        gpus: int = 8,
+        spot: bool = False,
+        cards: Sequence[str] = (),
+        zones: Sequence[str] = ZONES,
+    ) -> None:
         """Apply a NodePool. Allowing `spot` gives Karpenter a reason to replace each of its nodes."""
         has_gpus = name in GPU_POOLS
         (pool,) = load_objects(
             FILES / "pool.yaml",
             name=name,
             label="instance-gpu-name" if has_gpus else "instance-family",
-            value=name if has_gpus else "m7i",
+            values=json.dumps(cards or [name if has_gpus else "m7i"]),
+            zones=json.dumps(zones),
             taints=json.dumps([{"key": "nvidia.com/gpu", "effect": "NoSchedule"}] if has_gpus else []),
             capacity_types=json.dumps(list(PRICE_SHARES) if spot else ["on-demand"]),
             gpus=gpus,

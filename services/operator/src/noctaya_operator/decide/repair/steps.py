@@ -34,13 +34,17 @@ from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.lost_node import has_other_node
 from noctaya_operator.judge.start import CLUSTER_DELAY
 from noctaya_operator.judge.verdict import Impossible, Waiting
-from noctaya_operator.kube.objects import Object, changed_at, uid_of
+from noctaya_operator.kube.objects import Object, changed_at, key_of, labels_of, uid_of
 from noctaya_operator.kube.pods import is_ready, node_of
 from noctaya_operator.plan.download import JobState, job_state, last_report
 from noctaya_operator.plan.hashes import short_hash
 from noctaya_operator.plan.revision import stamp_of
+from noctaya_operator.render.affinity import avoids_by_name
+from noctaya_operator.render.prewarm import INSTANCE_TYPE
 from noctaya_operator.watched import pods_of
 
+_NODE_POOL: Final = "karpenter.sh/nodepool"
+_ZONE: Final = "topology.kubernetes.io/zone"
 AVOID_FOR: Final = 24 * 3600.0
 """Seconds after which a sleeping model may start on the node of a failed start again."""
 _DONE_BY_CHECK: Final = {
@@ -167,6 +171,7 @@ def _take(step: RepairStep, repair: RepairStatus, facts: Facts) -> RepairStatus:
             state = RepairState.REPAIRING
         case RepairStep.NODE:
             changes["avoided_node"] = repair.node
+            changes["avoided_labels"] = _labels_to_avoid(repair.node, facts)
     repair = repair.model_copy(update=changes)
     return _enter(state, repair, words.begun(repair), facts)
 
@@ -254,11 +259,33 @@ def _has_started(repair: RepairStatus, facts: Facts) -> bool:
 
 
 def _with_avoided_node(repair: RepairStatus, facts: Facts, judgment: Judgment) -> RepairStatus:
-    if repair.state is RepairState.REPAIRED and repair.node and not facts.backend.desired:
-        repair = repair.model_copy(update={"avoided_node": repair.node, "node": None})
-    if repair.avoided_node is None or _keeps_off_node(repair, facts, judgment):
+    if repair.state is RepairState.REPAIRED and not facts.backend.desired:
+        # Karpenter removes the empty node, and its labels would rule out good successors.
+        still_avoided = None if repair.avoided_labels else repair.avoided_node
+        changes = {"avoided_node": repair.node or still_avoided, "avoided_labels": None, "node": None}
+        repair = repair.model_copy(update=changes)
+    if repair.avoided_node is None:
         return repair
-    return repair.model_copy(update={"avoided_node": None})
+    if not _has_left(repair.avoided_node, facts):
+        if _keeps_off_node(repair, facts, judgment):
+            return repair
+        if repair.avoided_labels and facts.backend.desired:
+            return repair.model_copy(update={"avoided_labels": None})  # a node like it may be running
+    return repair.model_copy(update={"avoided_node": None, "avoided_labels": None})
+
+
+def _has_left(node: str, facts: Facts) -> bool:
+    """Tell whether a node has left the cluster, while another Pod template would restart no engine."""
+    present = {key_of(each).name for each in facts.other_nodes.nodes}
+    return bool(present) and node not in present and not node_of(facts.backend_pods)
+
+
+def _labels_to_avoid(node: str | None, facts: Facts) -> dict[str, str] | None:
+    """Describe a node of Karpenter, which ignores a Pod whose affinity has a node's name or host name."""
+    labels = next((labels_of(each) for each in facts.other_nodes.nodes if key_of(each).name == node), {})
+    if _NODE_POOL not in labels:
+        return None
+    return {key: labels[key] for key in (_ZONE, INSTANCE_TYPE) if key in labels} or None
 
 
 def _keeps_off_node(repair: RepairStatus, facts: Facts, judgment: Judgment) -> bool:
@@ -270,7 +297,13 @@ def _keeps_off_node(repair: RepairStatus, facts: Facts, judgment: Judgment) -> b
     match judgment.verdict:
         case Waiting(is_coming=False) | Impossible():
             # A node that may have recovered is better than none.
-            return not _is_unplaced(facts.backend_pods, facts)
+            node = repair.avoided_node or ""
+            pods = facts.backend_pods
+            # A Pod that has waited with the node's labels says nothing about its name alone.
+            tried = (
+                pods if repair.avoided_labels else [pod for pod in pods if avoids_by_name(pod["spec"], node)]
+            )
+            return not _is_unplaced(tried, facts)
     return True
 
 
@@ -294,6 +327,7 @@ def _new(facts: Facts, before: RepairStatus | None) -> RepairStatus:
         revision=facts.revision,
         weights=_weights(facts),
         avoided_node=before.avoided_node if before else None,
+        avoided_labels=before.avoided_labels if before else None,
     )
 
 
