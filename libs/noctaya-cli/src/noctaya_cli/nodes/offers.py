@@ -22,7 +22,6 @@ from noctaya_core.cluster.cards import (
 from noctaya_core.engine.description import Device
 
 from noctaya_cli.devices.products import memory_by_name
-from noctaya_cli.models.settings.selector import Selector, values_of
 from noctaya_cli.nodes.autoscaling import Autoscaling, admits, autoscaling_of, lasting_selector
 from noctaya_cli.nodes.labels import ASCEND_MEMORY_LABELS, INSTANCE_TYPE, product_label, read_device
 from noctaya_cli.text.sizes import MIB
@@ -144,13 +143,13 @@ class Pool:
         """Whether an autoscaler is known to add and remove its nodes."""
         return bool(self.autoscaling and not self.autoscaling.is_presumed)
 
-    def matches(self, selector: Selector) -> bool:
-        """Tell whether a node has these labels, or may come with them."""
-        return all(
-            any(self._may_have(key, value) for value in values_of(wanted)) for key, wanted in selector.items()
-        )
+    def matches(self, selector: Mapping[str, str | list[str]]) -> bool:
+        """Tell whether a node has these labels, or may come with them. A list allows any of its values."""
+        return all(self._may_have(key, wanted) for key, wanted in selector.items())
 
-    def _may_have(self, key: str, value: str) -> bool:
+    def _may_have(self, key: str, value: str | list[str]) -> bool:
+        if isinstance(value, list):
+            return any(self._may_have(key, each) for each in value)
         if not (self.is_coming and self.autoscaling):
             return self.labels.get(key) == value
         requirements = self.autoscaling.requirements
