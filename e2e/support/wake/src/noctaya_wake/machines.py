@@ -14,7 +14,7 @@ STALL: Final = "example.com/stall"
 """While an LLMService has this annotation, its engines go on loading and its downloads don't end."""
 SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
 PINNED: Final = json.dumps({"code": 0, "revision": "1" * 40})
-"""The report of a Job that leaves the download to the replicas."""
+"""The report of a Job whose commit replicas or copies download later."""
 
 
 class Kubelets(Node):
@@ -40,19 +40,25 @@ class Kubelets(Node):
         if running and uid not in self._containers and self._is_stalled(pod):
             return
         if running and pod["spec"]["containers"][0]["name"] == names.CONTAINER_PREWARM:
-            self.finish(pod, PINNED if pod["spec"]["containers"][0]["args"][0] == "resolve" else "")
+            self.finish(pod, PINNED if self._needs_commit(pod) else "")
         elif running and pod["spec"].get("restartPolicy") == "Never":
             self.finish(pod)  # the pull of the engine's image, which would keep its node
         else:
             super()._step(uid, pod, http)
 
+    def _needs_commit(self, pod: Object) -> bool:
+        has_copies = "maxCopies" in self._service_of(pod).get("spec", {}).get("cache", {})
+        return has_copies or pod["spec"]["containers"][0]["args"][0] == "resolve"
+
     def _is_stalled(self, pod: Object) -> bool:
+        return STALL in self._service_of(pod).get("metadata", {}).get("annotations", {})
+
+    def _service_of(self, pod: Object) -> Object:
         metadata = pod["metadata"]
         if not (name := metadata.get("labels", {}).get(names.LABEL_LLMSERVICE)):
-            return False
+            return {}
         path = f"/apis/{names.API_VERSION}/namespaces/{metadata['namespace']}/llmservices/{name}"
-        service = self._api.find(path)
-        return service is not None and STALL in service["metadata"].get("annotations", {})
+        return self._api.find(path) or {}
 
 
 def _downloads(pod: Object) -> bool:
