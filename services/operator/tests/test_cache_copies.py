@@ -9,11 +9,12 @@ from typing import Any
 import pytest
 from cluster import NAMESPACE
 from noctaya_operator.kinds import LLM_SERVICES
-from noctaya_operator.kube.objects import annotations_of
+from noctaya_operator.kube.objects import annotations_of, uid_of
 from noctaya_operator.kube.resources import JOBS, PVCS, SERVICES
 from noctaya_operator.plan.copy_record import RECORD
 from samples import OCI
 from world import Node, Weights, World, simulated
+from world.outside import Image
 from world.programs.client import Answer
 
 HUB = "hf://org/model"
@@ -25,9 +26,11 @@ UNTIL_ASLEEP = 700
 
 
 @asynccontextmanager
-async def slept(*, cache: dict[str, Any] | None = None, **spec: Any) -> AsyncIterator[World]:
+async def slept(
+    *, cache: dict[str, Any] | None = None, busy: bool = True, **spec: Any
+) -> AsyncIterator[World]:
     """A model has answered on `gpu-1`, and `gpu-2` has joined since."""
-    async with World([Node("gpu-1")], busy=True) as world:
+    async with World([Node("gpu-1")], busy=busy) as world:
         await world.change_runtime(podSecurity={"level": "restricted"})
         await world.create(cache=TWO | (cache or {}), **spec)
         await world.settle(100)
@@ -68,13 +71,17 @@ def swap_cordons(world: World) -> None:
     "spec",
     [
         pytest.param(ADAPTER | {"updatePolicy": "Rollback"}, id="adapter"),
-        pytest.param({"scaling": {"max": 2, "activationTimeout": "45s"}}, id="impatient replicas"),
+        pytest.param(
+            {"scaling": {"max": 2, "activationTimeout": "45s"}},
+            id="impatient replicas",
+            marks=pytest.mark.slow,
+        ),
         pytest.param({"uri": OCI}, id="artifact", marks=pytest.mark.slow),
     ],
 )
 @simulated
 async def test_a_copy_costs_one_download_and_then_seconds(spec: dict[str, Any]) -> None:
-    async with slept(**spec) as world:
+    async with slept(busy=False, **spec) as world:
         usual = await wake(world, "gpu-1")
         world.outside.push(HUB)
         world.cordon("gpu-1")
@@ -84,7 +91,8 @@ async def test_a_copy_costs_one_download_and_then_seconds(spec: dict[str, Any]) 
         assert world.cache(claim="chat-cache-2").adapters() == world.cache(claim="chat-cache").adapters()
         swap_cordons(world)
         world.set_outage("hub", down=True)
-        assert (await wake(world, "gpu-1")).seconds <= usual.seconds + 3
+        back = await wake(world, "gpu-1")
+        assert back.seconds <= usual.seconds + 3
         assert states(world) == dict.fromkeys(BOTH, "Complete")
         assert "chat-copy" not in world.names_of(JOBS)
         assert not [event for event in world.events() if event[0] == "Warning"]
@@ -100,6 +108,7 @@ async def test_the_status_shows_where_a_single_claim_is(storage: str, place: dic
         assert world.status()["cache"]["copies"] == [only | place]
 
 
+@pytest.mark.slow
 @simulated
 async def test_a_copy_is_made_where_another_model_can_yield() -> None:
     async with slept() as world:
@@ -107,6 +116,20 @@ async def test_a_copy_is_made_where_another_model_can_yield() -> None:
         await world.create("code", scaling={"scaleDownStabilization": "1h"})
         assert (await world.ask("code")).ok
         await wake(world, "gpu-2")
+
+
+@simulated
+async def test_a_turn_beside_a_free_gpu_brings_a_copy_for_the_next_time() -> None:
+    async with slept(busy=False) as world:
+        world.cordon("gpu-2")
+        await world.create("code", scaling={"scaleDownStabilization": "1h"})
+        assert (await world.ask("code")).ok
+        world.uncordon("gpu-2")
+        await world.settle(120)
+        await wake(world, "gpu-1")
+        assert (await world.ask("code")).ok
+        await wake(world, "gpu-2")
+        assert world.replicas("code")
 
 
 @simulated
@@ -138,6 +161,7 @@ async def test_the_last_complete_copy_stays_until_the_first_claim_has_its_weight
 
 
 @pytest.mark.parametrize("cause", ["no longer has", "quota"])
+@pytest.mark.slow
 @simulated
 async def test_a_copy_that_fails_backs_off_and_leaves_nothing(cause: str) -> None:
     async with slept() as world:
@@ -159,6 +183,7 @@ async def test_a_copy_that_fails_backs_off_and_leaves_nothing(cause: str) -> Non
 
 
 @pytest.mark.parametrize(("claim", "node"), [("chat-cache", "gpu-2"), ("chat-cache-2", "gpu-1")])
+@pytest.mark.slow
 @simulated
 async def test_a_deleted_claim_leaves_the_other_in_charge(claim: str, node: str) -> None:
     async with moved() as world:
@@ -170,6 +195,7 @@ async def test_a_deleted_claim_leaves_the_other_in_charge(claim: str, node: str)
         assert not world.state.journal.downloads
 
 
+@pytest.mark.slow
 @simulated
 async def test_deleting_the_first_claim_with_its_job_brings_the_newest_commit() -> None:
     async with moved(updatePolicy="Rollback") as world:
@@ -183,6 +209,7 @@ async def test_deleting_the_first_claim_with_its_job_brings_the_newest_commit() 
         assert states(world) == {"chat-cache": "Complete", "chat-cache-2": "Incomplete"}
 
 
+@pytest.mark.slow
 @simulated
 async def test_retained_copies_serve_the_next_service_and_go_with_one_that_keeps_nothing() -> None:
     async with moved() as world:
@@ -244,3 +271,33 @@ async def test_an_untried_update_follows_the_model_to_another_copy() -> None:
         await wake(world, "gpu-1")
         assert (await wake(world, "gpu-1")).source == "hf://org/new"
         assert states(world) == {"chat-cache": "Complete", "chat-cache-2": "Incomplete"}
+
+
+@pytest.mark.slow
+@simulated
+async def test_a_drain_fails_no_request_although_the_next_node_lacks_a_large_image() -> None:
+    async with slept(scaling={"activationTimeout": "2m"}) as world:
+        assert (await world.ask()).ok
+        world.outside.images["example.com/engine:1"] = Image(pull_seconds=400)
+        world.drain("gpu-1")
+        await world.settle(10)
+        asked = world.ask()
+        await world.until(lambda: {"chat-copy", "chat-image"} <= set(world.names_of(JOBS)), within=120)
+        assert (await asked).ok
+
+
+@pytest.mark.slow
+@simulated
+async def test_a_restored_claim_is_checked_before_it_is_mounted() -> None:
+    async with moved() as world:
+        record = annotations_of(world.the(SERVICES, "chat-backend"))[RECORD]
+        for claim in BOTH:
+            record = record.replace(f'"{uid_of(world.the(PVCS, claim))}"', '"of-the-backup"')
+        patch = {"metadata": {"annotations": {RECORD: record}}}
+        await world.user.patch_merge(SERVICES, NAMESPACE, "chat-backend", patch, field_manager="velero")
+        world.files("chat-cache").clear()
+        world.outside.push(HUB)
+        await world.settle(200)
+        assert states(world) == {"chat-cache": "Incomplete", "chat-cache-2": "Complete"}
+        swap_cordons(world)
+        assert (await wake(world, "gpu-1")).commit == SERVED.commit

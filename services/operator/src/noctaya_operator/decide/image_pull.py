@@ -131,4 +131,4 @@ def _helps_download(facts: Facts, job: Object) -> bool:
     if downloading_node(facts) not in {"", template_of(job)["spec"].get("nodeName")}:
         return False
     # A finished Job stays during the download, so that the image is pulled once.
-    return job_state(facts.job) is JobState.RUNNING or bool((job.get("status") or {}).get("active"))
+    return facts.running_download is not None or bool((job.get("status") or {}).get("active"))

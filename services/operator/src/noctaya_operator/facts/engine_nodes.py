@@ -12,7 +12,6 @@ from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of
 from noctaya_operator.kube.pods import active, container_runs, devices_of, node_of, template_of
 from noctaya_operator.plan.accelerators import device_tolerations
-from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.prewarm import DownloadSite
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render.backend import render_backend
@@ -21,6 +20,7 @@ from noctaya_operator.render.prewarm import INSTANCE_TYPE
 from noctaya_operator.room.placement import can_run
 from noctaya_operator.room.pods import amounts_of
 from noctaya_operator.room.shares import gpus_of, most_for_one_pod
+from noctaya_operator.watched import pods_of
 
 _HOSTNAME: Final = "kubernetes.io/hostname"
 _PLACEMENT: Final = frozenset({"nodeSelector", "nodeName", "affinity"})
@@ -58,9 +58,7 @@ def downloading_node(service: ServiceObjects) -> str:
     """
     if service.plan.replicas_download:
         return ""  # the Job only pins the revision, and each replica's Pod pulls for itself
-    if job_state(service.job) is not JobState.RUNNING:
-        return ""  # its Pod may still show as running
-    pods = filter(active, service.job_pods)
+    pods = filter(active, pods_of(service.running_download, service.pods))
     return node_of(pod for pod in pods if any(container_runs(pod, name) for name in _TRANSFERS))
 
 

@@ -14,6 +14,7 @@ from noctaya_operator.cluster.symptoms import BackendState
 from noctaya_operator.kube.objects import Object, deleting, labels_of
 from noctaya_operator.kube.pods import active
 from noctaya_operator.object_names import ObjectNames
+from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.revision import Update, inputs_of, stamp_of
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.watched import Watched, pods_of
@@ -47,6 +48,12 @@ class ServiceObjects(Watched):
     def job_pods(self) -> list[Object]:
         """The Pods of that Job, finished ones too."""
         return pods_of(self.job, self.pods)
+
+    @property
+    def running_download(self) -> Object | None:
+        """The Job that brings the weights now, into the mounted claim or into a copy."""
+        jobs = (self.job, self.objects.get(self.names.copy_job))
+        return next((job for job in jobs if job_state(job) is JobState.RUNNING), None)
 
     @property
     def pull_pods(self) -> list[Object]:

@@ -172,7 +172,9 @@ def pulls_on_new_node(service: Watched) -> bool:
     If the start timed out now, the autoscaler would remove the node, and each retry would pull from nothing.
     """
     record, now = service.status.last_activation, service.now
-    if record is None or not record.node_requested or record.started or record.ready or record.ended:
+    if record is None or record.started or record.ready or record.ended:
+        return False
+    if not record.node_requested and not _got_new_copy(service, datetime.fromisoformat(record.requested)):
         return False
     for pod in service.backend_pods:
         engine = container_status(pod, names.CONTAINER_SERVING)
@@ -181,6 +183,15 @@ def pulls_on_new_node(service: Watched) -> bool:
         if waits and node_of([pod]) and placed and now < placed + timedelta(seconds=BEFORE_START):
             return True
     return False
+
+
+def _got_new_copy(service: Watched, since: datetime) -> bool:
+    """Tell whether a copy of the cache was mounted since then for the first time."""
+    record = service.copies
+    if record is None or record.mount is None or record.mount.since < since:
+        return False
+    copy = record.copies.get(record.mounted)
+    return copy is not None and copy.last_used is None
 
 
 def explain(cause: WaitCause, detail: str, pod: Object | None = None, *, advice: str = "") -> PodWait:

@@ -125,7 +125,7 @@ def _next_fill(inventory: Inventory) -> tuple[Fill | None, float]:
     if inventory.limit == 1:
         return (None if record.mounted == FIRST else targets.for_return(inventory)), 0
     pod = _pod_at_mounted(inventory)
-    if pod is None or facts.turn_orders.claim:
+    if pod is None:
         return None, 0
     if not facts.turn_orders.shut_out:
         return targets.for_next_time(inventory), 0
