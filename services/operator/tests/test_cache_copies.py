@@ -133,12 +133,32 @@ async def test_a_turn_beside_a_free_gpu_brings_a_copy_for_the_next_time() -> Non
 
 
 @simulated
-async def test_at_the_limit_a_further_copy_makes_way() -> None:
+async def test_at_the_limit_a_copy_makes_way_only_for_a_complete_one() -> None:
     async with moved() as world:
         world.cordon("gpu-2")
         world.add_node(Node("gpu-3"))
+        world.set_outage("hub", down=True)
+        assert not (await world.ask()).ok
+        await world.settle(UNTIL_ASLEEP)
+        assert world.claims() == BOTH
+        world.set_outage("hub", down=False)
+        await world.settle(900)  # the pause after three failures
         await wake(world, "gpu-3")
         assert world.claims() == {"chat-cache": "gpu-1", "chat-cache-3": "gpu-3"}
+
+
+@pytest.mark.slow
+@simulated
+async def test_the_only_complete_copy_gets_a_successor_that_outlasts_the_demand() -> None:
+    async with moved(scaling={"scaleDownStabilization": "10s"}) as world:
+        world.outside.sources[HUB] = Weights(download_seconds=600)
+        world.remove_node("gpu-1")
+        world.cordon("gpu-2")
+        world.add_node(Node("gpu-3"))
+        await world.ask(patience=100)
+        await world.settle(1000)
+        assert states(world)["chat-cache-3"] == "Complete"
+        assert "chat-cache-2" not in world.claims()
 
 
 @simulated
@@ -147,8 +167,6 @@ async def test_the_last_complete_copy_stays_until_the_first_claim_has_its_weight
         await world.change(model={"source": {"uri": "hf://org/new"}})
         await world.settle(120)
         world.cordon("gpu-2")
-        world.add_node(Node("gpu-3"))
-        assert not (await world.ask()).ok
         await world.change(cache={"maxCopies": None})
         await world.settle(UNTIL_ASLEEP)
         assert states(world) == {"chat-cache": "Incomplete", "chat-cache-2": "Complete"}

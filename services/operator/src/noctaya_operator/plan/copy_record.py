@@ -23,7 +23,7 @@ from noctaya_operator.object_names import ObjectNames, ObjectRef
 RECORD: Final = f"{names.GROUP}/cache-copies"
 FIRST: Final = 1
 NUMBERS: Final = range(FIRST, MAX_COPIES + 2)
-"""One more than the limit, because a claim that makes way may keep its name for long."""
+"""One more than the limit, because a claim makes way only once its successor is complete."""
 _Number = Annotated[int, Field(ge=FIRST, le=NUMBERS[-1])]
 
 

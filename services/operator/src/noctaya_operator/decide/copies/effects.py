@@ -15,7 +15,7 @@ from noctaya_operator.decide.writes import Verb, Write, create_or_adopt, delete_
 from noctaya_operator.facts.copies import has_placed_replica
 from noctaya_operator.facts.engine_nodes import engine_resources
 from noctaya_operator.facts.facts import Facts
-from noctaya_operator.kube.objects import deleted_at, deleting, key_of
+from noctaya_operator.kube.objects import deleting, key_of
 from noctaya_operator.kube.pods import active, finished, template_of
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.object_names import ObjectRef
@@ -24,8 +24,6 @@ from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.render.copies import render_copy_claim, render_copy_job
 
 _STEP: Final = StepReason.APPLY_CACHE_PVC
-TIME_TO_GO: Final = 15.0
-"""Seconds for which a new claim waits for a deleted one, which a quota still counts."""
 
 
 def remember(inventory: Inventory) -> Iterator[Write]:
@@ -88,6 +86,8 @@ def _unwanted(inventory: Inventory) -> set[int]:
 
     excess = len({record.mounted, *inventory.claims, *filled} - unwanted) - inventory.limit
     further = [number for number in idle if number != FIRST and number not in unwanted]
+    if filled:  # a complete copy makes way only for a complete one
+        further = [number for number in further if not inventory.is_complete(number)]
     return unwanted.union(sorted(further, key=inventory.is_complete)[: max(0, excess)])
 
 
@@ -125,12 +125,5 @@ def _fill_writes(inventory: Inventory) -> Iterator[Write]:
         reserve = engine_resources(inventory.content.plan) if fill.reserves else None
         job = render_copy_job(inventory.content, fill, reserve)
         yield Write(Verb.CREATE, ref, _STEP, owned(job, facts.service))
-    elif facts.names.claim_of(fill.number) not in facts.objects and _has_room(inventory):
+    elif facts.names.claim_of(fill.number) not in facts.objects:
         yield from create_or_adopt(render_copy_claim(facts.plan, fill.number), facts, facts.plan)
-
-
-def _has_room(inventory: Inventory) -> bool:
-    facts = inventory.facts
-    times = (deleted_at(facts.objects.get(facts.names.claim_of(number), {})) for number in NUMBERS)
-    going = sum((facts.now - time).total_seconds() < TIME_TO_GO for time in times if time)
-    return len(inventory.claims) + going < inventory.limit

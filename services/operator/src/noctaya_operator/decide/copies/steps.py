@@ -71,8 +71,6 @@ def decide_copies(facts: Facts) -> CopyStep:
         return _mount(inventory, number)
     if fill is not None and delay <= 0:
         inventory = inventory.with_copy(fill.number, content="").with_record(fill=fill)
-        if _needs_place_of_mounted(inventory, fill):
-            return _mount(inventory, FIRST)
     return CopyStep(
         inventory=inventory,
         writes=[*effects.remember(inventory), *effects.upkeep(inventory)],
@@ -99,16 +97,17 @@ def _better_copies(inventory: Inventory) -> Iterator[int]:
     if inventory.has_lost_mounted:
         yield from reversed(inventory.others)
 
-    if _is_shut_out(inventory):
-        # It was made for this Pod.
-        if facts.copies and facts.copies.fill:
-            yield facts.copies.fill.number
-        # No node runs in its zone, so only the Pod can find out whether one can be had.
-        if record.fill is None and targets.may_rent(facts):
-            for number in filter(inventory.zones, inventory.others):
-                left = record.copies[number].last_used
-                if left is None or facts.now >= left + ZONE_PAUSE:
-                    yield number
+    # It was made for this Pod, or to replace another copy.
+    is_successor = 1 < inventory.limit < len(inventory.claims)
+    if facts.copies and facts.copies.fill and (is_successor or _is_shut_out(inventory)):
+        yield facts.copies.fill.number
+
+    # No node runs in its zone, so only the Pod can find out whether one can be had.
+    if _is_shut_out(inventory) and record.fill is None and targets.may_rent(facts):
+        for number in filter(inventory.zones, inventory.others):
+            left = record.copies[number].last_used
+            if left is None or facts.now >= left + ZONE_PAUSE:
+                yield number
 
     # Only SERVICE-cache may stay.
     if inventory.limit == 1 and not facts.backend.desired and targets.nodes_at_first(inventory):
@@ -146,11 +145,6 @@ def _is_shut_out(inventory: Inventory) -> bool:
     facts = inventory.facts
     waits = _pod_at_mounted(inventory) is not None
     return waits and facts.turn_orders.shut_out and not is_passing(facts.pod_wait)
-
-
-def _needs_place_of_mounted(inventory: Inventory, fill: Fill) -> bool:
-    is_full = fill.number not in inventory.claims and len(inventory.claims) >= inventory.limit
-    return is_full and inventory.others == inventory.spares == [FIRST]
 
 
 def _mount(inventory: Inventory, number: int) -> CopyStep:

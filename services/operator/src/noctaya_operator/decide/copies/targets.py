@@ -97,13 +97,11 @@ def _outdated(inventory: Inventory) -> list[int]:
 
 
 def _free_number(inventory: Inventory, *, may_replace: bool) -> int | None:
-    """Number a new claim. At the limit another has to go, but neither the first nor the last complete one."""
+    """Number a new claim. One that replaces another exceeds the limit until it is complete."""
     facts = inventory.facts
-    if len(inventory.claims) >= inventory.limit:
-        has_further = any(number != FIRST for number in inventory.others)
-        can_go = has_further if inventory.is_complete(inventory.record.mounted) else False
-        if not may_replace or not (can_go or FIRST in inventory.spares):
-            return None
+    allowed = inventory.limit + 1 if may_replace else inventory.limit
+    if len(inventory.claims) >= allowed:
+        return None
     unused = (number for number in NUMBERS if facts.names.claim_of(number) not in facts.objects)
     return next((number for number in unused if number != inventory.record.mounted), None)
 
