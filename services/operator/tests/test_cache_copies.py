@@ -319,3 +319,13 @@ async def test_a_restored_claim_is_checked_before_it_is_mounted() -> None:
         assert states(world) == {"chat-cache": "Incomplete", "chat-cache-2": "Complete"}
         swap_cordons(world)
         assert (await wake(world, "gpu-1")).commit == SERVED.commit
+
+
+@pytest.mark.slow
+@simulated
+async def test_replacing_the_first_claim_does_not_ask_for_the_newest_commit() -> None:
+    async with moved(cache={"replace": True}, updatePolicy="Replace") as world:
+        world.outside.sources[HUB] = Weights(download_seconds=10)
+        await world.change(cache={"size": "30Gi"})
+        await world.settle(400)
+        assert world.claims() == {"chat-cache-2": "gpu-2"}

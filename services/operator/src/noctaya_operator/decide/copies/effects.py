@@ -35,6 +35,10 @@ def remember(inventory: Inventory) -> Iterator[Write]:
     is_needed |= record.mounted != FIRST or copy_of(template_of(facts.deployment)) != FIRST
     if facts.plan.kept_on_one_node and has_placed_replica(facts):
         is_needed = facts.copies is not None  # the affinity between its replicas depends on that
+    if FIRST in _unwanted(inventory):
+        # Forget it first, because its owner's deletion of that claim can ask for the newest commit.
+        kept = {number: copy for number, copy in record.copies.items() if number != FIRST}
+        record = replace(record, copies=kept)
     wanted = record if is_needed else None
     if wanted != facts.copies:
         patch = {"metadata": {"annotations": {RECORD: wanted and wanted.text()}}}
