@@ -329,3 +329,14 @@ async def test_replacing_the_first_claim_does_not_ask_for_the_newest_commit() ->
         await world.change(cache={"size": "30Gi"})
         await world.settle(400)
         assert world.claims() == {"chat-cache-2": "gpu-2"}
+
+
+@pytest.mark.slow
+@simulated
+async def test_a_copy_passes_over_the_name_of_another_claim() -> None:
+    async with slept() as world:
+        world.put_claim("chat-cache-2", {})
+        world.cordon("gpu-1")
+        await wake(world, "gpu-2")
+        assert states(world) == {"chat-cache": "Complete", "chat-cache-3": "Complete"}
+        assert "chat-cache-2" in world.names_of(PVCS)

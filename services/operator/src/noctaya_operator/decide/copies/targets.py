@@ -102,8 +102,12 @@ def _free_number(inventory: Inventory, *, may_replace: bool) -> int | None:
     allowed = inventory.limit + 1 if may_replace else inventory.limit
     if len(inventory.claims) >= allowed:
         return None
-    unused = (number for number in NUMBERS if facts.names.claim_of(number) not in facts.objects)
-    return next((number for number in unused if number != inventory.record.mounted), None)
+    unused = {number for number in NUMBERS if facts.names.claim_of(number) not in facts.objects}
+    unused.discard(inventory.record.mounted)
+    # Other people's claims are not watched, so a name that got nowhere may be taken.
+    failure = inventory.record.failure
+    refused = failure.number if failure and not failure.nodes else 0
+    return min(unused, key=lambda number: (number <= refused, number), default=None)
 
 
 def _fill(inventory: Inventory, number: int, nodes: Sequence[Object]) -> Fill:
