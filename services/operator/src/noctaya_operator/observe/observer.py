@@ -162,6 +162,7 @@ class Observer:
         engine_logs = await lookups.engine_logs(accused, replaced_pod(service))
         needs_nodes = may_move or accused or (placing.wait and avoids_node(service))
         other_nodes = await self.lost_nodes.others(service) if needs_nodes else NodeList()
+        copy_places = await self.cache_nodes.of_copies(service)
         owner = service_of_weights(service.objects.get(plan.shared_claim, {})) if plan.shared_claim else ""
         # This comes after the last await, so it includes what all other passes have decided.
         cached_models = self.census.count(service.now, besides=key) if _places_job(service, cache) else None
@@ -186,7 +187,7 @@ class Observer:
             cache=cache,
             directory_node=self.census.directory_node(service),
             cached_models=cached_models or {},
-            copy_places=await self.cache_nodes.of_copies(service),
+            copy_places=copy_places,
             growing_classes=self.caches.growing_classes(),
             claim_owner=owner if self.caches.get(LLM_SERVICES, Key(key.namespace, owner)) else "",
             volume_contested=volume_contested,
