@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 from cluster import NAMESPACE
 from noctaya_operator.kinds import LLM_SERVICES
-from noctaya_operator.kube.objects import annotations_of, uid_of
+from noctaya_operator.kube.client import KubeClient
+from noctaya_operator.kube.objects import Object, annotations_of, uid_of
 from noctaya_operator.kube.resources import JOBS, PVCS, SERVICES
 from noctaya_operator.plan.copy_record import RECORD
 from samples import OCI
@@ -340,3 +341,24 @@ async def test_a_copy_passes_over_the_name_of_another_claim() -> None:
         await wake(world, "gpu-2")
         assert states(world) == {"chat-cache": "Complete", "chat-cache-3": "Complete"}
         assert "chat-cache-2" in world.names_of(PVCS)
+
+
+@simulated
+async def test_a_crd_without_the_field_gets_no_writes_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    update = KubeClient.update_status
+
+    async def pruned(client: KubeClient, obj: Object, **options: Any) -> Object:
+        status = {name: value for name, value in obj["status"].items() if name != "cache"}
+        return await update(client, obj | {"status": status}, **options)
+
+    monkeypatch.setattr(KubeClient, "update_status", pruned)
+    async with World([Node("gpu-1")]) as world:
+        await world.create(cache={"prewarm": True})
+        await world.settle(200)
+        world.forget_requests()
+        await world.user.delete(SERVICES, NAMESPACE, "chat-backend")
+        await world.settle(30)
+        assert not [each for each in world.writes() if each.resource == LLM_SERVICES]
+        monkeypatch.undo()
+        await world.change(cache=TWO)
+        assert states(world) == {"chat-cache": "Complete"}

@@ -43,6 +43,8 @@ class Reporter:
     """Whether the API server dropped `status.usage` from the last write: its CRD is an older one."""
     _traffic_pruned: bool = False
     """The same for `status.usage.traffic`."""
+    _cache_pruned: bool = False
+    """The same for `status.cache`."""
 
     def forget(self, key: Key) -> None:
         """The service is gone: so are its series, and nothing more becomes known of its activation."""
@@ -52,9 +54,7 @@ class Reporter:
     async def report(self, service: Object, status: LLMServiceStatus) -> None:
         """Write the status if it differs, with Events and metrics for the change. Raises `ApiError`."""
         wanted = status.manifest()
-        if self._usage_pruned and same_status(service.get("status"), _without_usage(wanted)):
-            return
-        if self._traffic_pruned and same_status(service.get("status"), _without_traffic(wanted)):
+        if same_status(service.get("status"), self._as_stored(wanted)):
             return
         try:
             stored, written = await self.writer.publish(service, wanted)
@@ -64,6 +64,8 @@ class Reporter:
         if written:
             if status.usage is not None:
                 self._note_pruning(wanted["usage"], (stored.get("status") or {}).get("usage"))
+            if status.cache is not None:
+                self._cache_pruned = "cache" not in (stored.get("status") or {})
             before = with_newer_fields(stored_status(LLMServiceStatus, service))
             self.emit(stored, events_of(before, status))
             self._account(key_of(stored), before, status)
@@ -72,6 +74,16 @@ class Reporter:
         """Record Events about a service."""
         for event in events:
             self.recorder.emit(service, **asdict(event))
+
+    def _as_stored(self, status: Object) -> Object:
+        """Leave out the fields that the CRD is known to drop."""
+        if self._traffic_pruned and "usage" in status:
+            status = status | {"usage": _without(status["usage"], "traffic")}
+        if self._usage_pruned:
+            status = _without(status, "usage")
+        if self._cache_pruned:
+            status = _without(status, "cache")
+        return status
 
     def _note_pruning(self, sent: Object, kept: Object | None) -> None:
         if kept is None and not self._usage_pruned:
@@ -113,10 +125,5 @@ class Reporter:
                 self.tracer.update(service, record)
 
 
-def _without_traffic(status: Object) -> Object:
-    usage = status.get("usage", {})
-    return status | {"usage": {name: value for name, value in usage.items() if name != "traffic"}}
-
-
-def _without_usage(status: Object) -> Object:
-    return {name: value for name, value in status.items() if name != "usage"}
+def _without(fields: Object, dropped: str) -> Object:
+    return {name: value for name, value in fields.items() if name != dropped}
