@@ -126,6 +126,7 @@ OPTIONAL = (
     CHAT.source_check_job,
     CHAT.repair_job,
     CHAT.spare_job,
+    CHAT.copy_job,
     CHAT.adapter_job,
     CHAT.adapter_record,
 )

@@ -1083,8 +1083,7 @@ spec:
                           - Failed
                           type: string
                         zone:
-                          description: 'With cache.maxCopies: the zone, if any node there can mount the
-                            volume.'
+                          description: The zone, if any node there can mount the volume.
                           type: string
                       required:
                       - claim

@@ -232,3 +232,27 @@ def test_a_wrong_name_for_the_kept_model_removes_nothing(served: Served, old: Pa
         fetch(served, new, source="hf://org/next", keep_only=old.name)
     fetch(served, new, source="hf://org/next", keep_only=str(old.with_name("hf-000000000000000c")))
     assert_works(old)
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_an_outdated_copy_needs_no_room_for_two_revisions(
+    hub: Hub, served: Served, new: Path, limit: Limit, is_interrupted: bool
+) -> None:
+    hub.create("org/copied", NEXT)
+    source = "hf://org/copied"
+    fetch(served, new, source=source, keep_only=str(new))
+    hub.repositories["org/copied"].commit(NEXT | {"model-1-of-2.safetensors": Pattern(size=2 * MIB, seed=3)})
+    run = Run(settings(served))
+    resolve(run, source=source, wanted=Wanted())
+    commit = run.revision
+    limit(7)  # this counts the hard link to the unchanged shard as a second file
+    with pytest.raises(NoSpace):
+        fetch(served, new, source=source, revision=commit)
+    assert_works(new)
+    if is_interrupted:
+        hub.faults.add(Match(route="cdn"), Effect(flip_at=MIB))
+        with pytest.raises(IntegrityFault):
+            fetch(served, new, source=source, revision=commit, keep_only=str(new))
+        hub.faults.clear()
+    assert fetch(served, new, source=source, revision=commit, keep_only=str(new)).revision == commit
+    assert_works(new)

@@ -353,14 +353,30 @@ class _Job:
         try:
             self._fetch_files(origin, supply)
         except NoSpace:
-            if not self._others:
+            outdated = self._outdated_revision()
+            if not self._others and outdated is None:
                 raise
             listing = supply.choice.listing
             check_access(self._run, origin.hub, listing.files)
             needed = listing.total - self._run.progress.snapshot().bytesDone
             paths = [str(file.path) for file in listing.files]
-            self._others.make_room(needed, paths, missing=supply.choice.missing)
+            if outdated is not None:
+                self._remove_changed(outdated, supply)
+            elif self._others:
+                self._others.make_room(needed, paths, missing=supply.choice.missing)
             self._fetch_files(origin, supply)
+
+    def _outdated_revision(self) -> Marker | None:
+        """Find the target's marker, if it has another revision than the only one that is to be kept."""
+        if self._replaced is None or self._revision in {"", self._replaced.revision}:
+            return None
+        return self._replaced if self._run.settings.keep_only == str(self._target) else None
+
+    def _remove_changed(self, outdated: Marker, supply: Supply) -> None:
+        self._unmark()
+        unchanged = {file.path for file in unchanged_files(outdated, supply.choice.listing)}
+        for path in {file.path for file in outdated.files} - unchanged:
+            Tree(self._target).remove(PurePosixPath(path))
 
     def _fetch_files(self, origin: Origin, supply: Supply) -> None:
         run, workspace, listing = self._run, self._workspace, supply.choice.listing
