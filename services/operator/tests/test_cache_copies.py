@@ -362,3 +362,15 @@ async def test_a_crd_without_the_field_gets_no_writes_for_it(monkeypatch: pytest
         monkeypatch.undo()
         await world.change(cache=TWO)
         assert states(world) == {"chat-cache": "Complete"}
+
+
+@pytest.mark.slow
+@simulated
+async def test_an_outdated_copy_loses_its_former_weights() -> None:
+    async with moved(cache={"replace": True}, updatePolicy="Rollback") as world:
+        await world.change(model={"source": {"uri": "hf://org/new"}})
+        await world.settle(200)
+        await wake(world, "gpu-2")
+        swap_cordons(world)
+        await wake(world, "gpu-1")
+        assert world.cached() == {"hf://org/new"}

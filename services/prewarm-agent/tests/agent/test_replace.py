@@ -240,7 +240,7 @@ def test_an_outdated_copy_needs_no_room_for_two_revisions(
 ) -> None:
     hub.create("org/copied", NEXT)
     source = "hf://org/copied"
-    fetch(served, new, source=source, keep_only=str(new))
+    fetch(served, new, source=source, spare=True)
     hub.repositories["org/copied"].commit(NEXT | {"model-1-of-2.safetensors": Pattern(size=2 * MIB, seed=3)})
     run = Run(settings(served))
     resolve(run, source=source, wanted=Wanted())
@@ -252,7 +252,18 @@ def test_an_outdated_copy_needs_no_room_for_two_revisions(
     if is_interrupted:
         hub.faults.add(Match(route="cdn"), Effect(flip_at=MIB))
         with pytest.raises(IntegrityFault):
-            fetch(served, new, source=source, revision=commit, keep_only=str(new))
+            fetch(served, new, source=source, revision=commit, spare=True)
         hub.faults.clear()
-    assert fetch(served, new, source=source, revision=commit, keep_only=str(new)).revision == commit
+    assert fetch(served, new, source=source, revision=commit, spare=True).revision == commit
+    assert_works(new)
+
+
+def test_an_outdated_copy_needs_no_room_for_two_models(
+    served: Served, old: Path, new: Path, limit: Limit
+) -> None:
+    limit(6)
+    with pytest.raises(NoSpace):
+        fetch(served, new, source="hf://org/next", keep_only=str(new))
+    fetch(served, new, source="hf://org/next", spare=True)
+    assert list(old.parent.iterdir()) == [new]
     assert_works(new)

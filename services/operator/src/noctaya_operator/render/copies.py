@@ -26,7 +26,7 @@ from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.metadata import backend_selector, manifest
 from noctaya_operator.render.order import Rendered, WriteMode, customized_job
 from noctaya_operator.render.pod_parts import CACHE_VOLUME, env_list, volume_mount
-from noctaya_operator.render.prewarm import FAILURE_POLICY, render_update_job
+from noctaya_operator.render.prewarm import FAILURE_POLICY, render_prewarm_job
 
 HOSTNAME: Final = "kubernetes.io/hostname"
 _ZONE: Final = "topology.kubernetes.io/zone"
@@ -73,13 +73,14 @@ def render_copy_job(content: Content, fill: Fill, reserve: Object | None) -> Obj
         serving=replace(content.plan.serving, download_args=content.download_args),
         download_site=DownloadSite(reserve=reserve),
     )
-    spec = render_update_job(plan, keep=content.prewarm.target, is_there=False)["spec"]
+    spec = render_prewarm_job(plan, content.prewarm)["spec"]
     spec["podFailurePolicy"] = FAILURE_POLICY
     if not content.prewarm.staged:  # a pull needs its attempts, to try both routes to the registry
         spec["backoffLimit"] = 1
     pod = spec["template"]["spec"]
     pod["restartPolicy"] = "Never"  # a failed Pod stays, with its cause
-    pod["containers"][0]["env"] += env_list({names.ENV_PREWARM_RETRY_LIMIT: _RETRY_LIMIT})
+    settings = {names.ENV_PREWARM_SPARE: "true", names.ENV_PREWARM_RETRY_LIMIT: _RETRY_LIMIT}
+    pod["containers"][0]["env"] += env_list(settings)
     if plan.adapters is not None and content.adapters:
         pod |= _with_adapters(pod, plan, plan.adapters, content.adapters)
     job = manifest(

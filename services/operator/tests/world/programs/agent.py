@@ -78,6 +78,8 @@ async def _download(container: Container) -> None:
     container.on_healthy(lambda port, path: True)
     disk, target = container.locate(container.value("--target"), to_write=True)
     _, marker = container.locate(container.value("--marker"))
+    if names.ENV_PREWARM_SPARE in container.env:
+        _prune(disk, target, target)
     if kept := container.env.get(names.ENV_PREWARM_KEEP_ONLY):
         _prune(disk, target, container.locate(kept)[1])
     found = disk.files.get(marker, File()).marker

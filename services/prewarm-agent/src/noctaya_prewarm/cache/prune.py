@@ -126,7 +126,12 @@ class OtherModels:
 
 
 def discard_unkept(run: Run, target: Path) -> None:
-    """Apply the setting `keep_only`. Raises PrewarmError."""
+    """Apply the settings `spare` and `keep_only` to the other models. Raises PrewarmError."""
+    if run.settings.spare:
+        try:
+            OtherModels(run, target).discard()
+        except OSError as error:
+            raise explained(error, target) from error
     if not run.settings.keep_only:
         return
     kept = Path(run.settings.keep_only)

@@ -70,6 +70,8 @@ class AgentSettings(BaseSettings):
     """Whether the model replaces the others of its cache, as with `--prune`."""
     keep_only: str = ""
     """Directory of a model. Every model but that one and the target is removed before the download."""
+    spare: bool = False
+    """Whether no engine uses this copy of a cache, so that other models and revisions make way."""
     in_use: bool = False
     """Whether engines may start from the target meanwhile, so that further files must arrive beside it."""
     repair: bool = False

@@ -367,10 +367,10 @@ class _Job:
             self._fetch_files(origin, supply)
 
     def _outdated_revision(self) -> Marker | None:
-        """Find the target's marker, if it has another revision than the only one that is to be kept."""
+        """Find the target's marker, if it is in a spare copy and has another revision."""
         if self._replaced is None or self._revision in {"", self._replaced.revision}:
             return None
-        return self._replaced if self._run.settings.keep_only == str(self._target) else None
+        return self._replaced if self._run.settings.spare else None
 
     def _remove_changed(self, outdated: Marker, supply: Supply) -> None:
         self._unmark()
