@@ -44,10 +44,11 @@ from noctaya_cli.errors import ClusterError
 from noctaya_cli.text.status_text import window_in_force
 from noctaya_cli.text.words import counted, listed
 from noctaya_cli.views.objects import field
+from noctaya_cli.views.problems import Problem
 from noctaya_cli.views.processor import cpu_problem
 from noctaya_cli.views.remedies import REMEDIES, CommandReason
 from noctaya_cli.views.service_advice import advice_on
-from noctaya_cli.views.service_view import Problem, ServiceView, view_of
+from noctaya_cli.views.service_view import ServiceView, view_of
 from noctaya_cli.views.state import State
 from noctaya_cli.views.waterfall import waterfall_of
 

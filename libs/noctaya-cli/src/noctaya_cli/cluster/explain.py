@@ -26,9 +26,10 @@ from noctaya_cli.views.explain import Explanation
 from noctaya_cli.views.finding import Level
 from noctaya_cli.views.gateway_view import NAMES, GatewayView, gateway_view_of
 from noctaya_cli.views.objects import Object
+from noctaya_cli.views.problems import Problem
 from noctaya_cli.views.processor import with_cpu_problem
 from noctaya_cli.views.remedies import CERTIFICATE
-from noctaya_cli.views.service_view import Happening, Problem, view_of
+from noctaya_cli.views.service_view import Happening, view_of
 
 EVENTS_SHOWN: Final = 6
 """Recent Events of the service; older ones repeat what the status says."""

@@ -24,8 +24,9 @@ from noctaya_cli.text.status_text import state_text, window_in_force
 from noctaya_cli.text.words import counted
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.objects import Object
+from noctaya_cli.views.problems import Problem
 from noctaya_cli.views.service_advice import advice_on
-from noctaya_cli.views.service_view import Problem, ServiceView, view_of
+from noctaya_cli.views.service_view import ServiceView, view_of
 
 INTERVAL: Final = 1.0
 """Seconds between two looks at the service while it is waited for."""

@@ -32,9 +32,10 @@ from noctaya_cli.planner.target import value_at
 from noctaya_cli.text.first_request import curl_arguments
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.objects import Object
+from noctaya_cli.views.problems import Problem
 from noctaya_cli.views.remedies import remedy
 from noctaya_cli.views.service_advice import advice_for
-from noctaya_cli.views.service_view import FORESEEN, Problem, ServiceView, view_of
+from noctaya_cli.views.service_view import FORESEEN, ServiceView, view_of
 from noctaya_cli.views.waterfall import age
 
 POLL_SECONDS: Final = 1.0

@@ -16,7 +16,7 @@ from noctaya_cli.text.words import listed
 from noctaya_cli.views import remedies
 from noctaya_cli.views.finding import Finding, good, problem, warning
 from noctaya_cli.views.objects import Object, field, key_of
-from noctaya_cli.views.service_view import Problem
+from noctaya_cli.views.problems import Problem
 
 AREA: Final = "keys"
 _STATES: Final[dict[str, str]] = {

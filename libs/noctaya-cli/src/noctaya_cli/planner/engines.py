@@ -296,7 +296,7 @@ def _variables(spec: ModelSpec, family: Family) -> Mapping[str, str]:
     return spec.env
 
 
-def _own_settings(spec: ModelSpec, family: Family) -> dict[str, Mapping[str, str]]:
+def _own_settings(spec: ModelSpec, family: Family) -> dict[str, Mapping[str, str | list[str]]]:
     """Return what a model's runtime must not pass on to other models, by the label that marks it."""
     return {
         ENV_LABEL: _variables(spec, family),

@@ -25,11 +25,12 @@ from noctaya_cli.views.hint import DEFAULT, Target
 from noctaya_cli.views.memory import RAM
 from noctaya_cli.views.next_sleep import next_sleep, sleep_sentence
 from noctaya_cli.views.objects import field, integer_of
+from noctaya_cli.views.problems import NO_TURN_HELPS, Problem
 from noctaya_cli.views.remedies import QUEUE_FULL
 from noctaya_cli.views.repair import RepairView
 from noctaya_cli.views.replica_limit import ReplicaLimit, replica_limit
 from noctaya_cli.views.service_advice import advice_on, local_findings
-from noctaya_cli.views.service_view import DELETING, NO_TURN_HELPS, Problem, ServiceView
+from noctaya_cli.views.service_view import DELETING, ServiceView
 from noctaya_cli.views.state import State
 from noctaya_cli.views.status import service_json
 from noctaya_cli.views.variants import (

@@ -9,8 +9,9 @@ from noctaya_api.conditions import FallbackReason, ObservationReason, Phase
 
 from noctaya_cli.views.demand import GatewayNumbers
 from noctaya_cli.views.objects import field
+from noctaya_cli.views.problems import GATEWAY, Problem
 from noctaya_cli.views.remedies import CommandReason
-from noctaya_cli.views.service_view import GATEWAY, Problem, ServiceView
+from noctaya_cli.views.service_view import ServiceView
 
 _NOT_UP_TO_KEDA: Final = frozenset({ObservationReason.NODE_LOST, ObservationReason.ENGINE_UNRESPONSIVE})
 """Reasons for which no replica is ready although KEDA has asked for one."""

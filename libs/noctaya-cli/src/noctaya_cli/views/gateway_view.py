@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from noctaya_cli.views.objects import Object, field, integer_of
+from noctaya_cli.views.problems import Problem, problems_of
 from noctaya_cli.views.remedies import NAME_LEADS_NOWHERE
-from noctaya_cli.views.service_view import Problem, problems_of
 
 NAMES: Final = "Names"
 """In place of a condition's type."""

@@ -2,8 +2,9 @@
 
 from dataclasses import replace
 
+from noctaya_cli.views.problems import Problem
 from noctaya_cli.views.remedies import CommandReason
-from noctaya_cli.views.service_view import Problem, ServiceView
+from noctaya_cli.views.service_view import ServiceView
 
 
 def cpu_problem(line: str) -> Problem:

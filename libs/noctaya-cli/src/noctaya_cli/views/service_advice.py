@@ -9,9 +9,10 @@ from noctaya_api.conditions import ObservationReason
 
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.local_remedies import LOCAL_REMEDIES
+from noctaya_cli.views.problems import Problem
 from noctaya_cli.views.remedies import QUEUE_FULL, REPLICA_FAILED, Remedy, remedy
 from noctaya_cli.views.replica_limit import replica_limit
-from noctaya_cli.views.service_view import Problem, ServiceView
+from noctaya_cli.views.service_view import ServiceView
 
 _COMMAND: Final = re.compile(r"`((?:kubectl|noctaya) [^`]*\bSERVICE\b[^`]*)`")
 

@@ -17,8 +17,9 @@ from noctaya_cli.views.hint import DEFAULT, Target
 from noctaya_cli.views.memory import DeviceMemory, draw_memory, memory_json, service_memory_json
 from noctaya_cli.views.next_sleep import next_sleep, sleep_json, sleep_text
 from noctaya_cli.views.objects import field
+from noctaya_cli.views.problems import ENGINE_FAILED, Problem
 from noctaya_cli.views.service_advice import advice_on
-from noctaya_cli.views.service_view import ENGINE_FAILED, Problem, ServiceView
+from noctaya_cli.views.service_view import ServiceView
 from noctaya_cli.views.update import UPDATE
 from noctaya_cli.views.variants import (
     draw_failures,
