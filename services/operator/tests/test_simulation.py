@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from noctaya_operator.decide.copies import effects
+from noctaya_operator.decide.copies.inventory import Inventory
 from world.damage import Cache
 from world.kubernetes.containers import Container
 from world.outside import Defect, Outside
@@ -183,6 +185,16 @@ def test_an_engine_that_ignores_adapters_breaks_the_rule_for_names(monkeypatch: 
     broken = broken_rules(Story("one GPU", {"chat": {"variants": MEANINGFUL["variants"][0]}}, []))
 
     assert {each.rule for each in broken} == {"3. a name is answered without its adapter, or with another"}
+
+
+def test_a_careless_operator_breaks_the_rules_for_copies(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("noctaya_operator.decide.copies.steps.PATIENCE", 200)
+    monkeypatch.setattr(Inventory, "is_complete", lambda *_: True)
+    monkeypatch.setattr(effects, "_unwanted", lambda inventory: {1}.intersection(inventory.others))
+    objects = {"chat": {"cache.prewarm": True, "cache.maxCopies": 2}}
+    story = Story("two nodes with disks", objects, [("pause", 1000), ("cordon", "chat"), ("ask", "chat")])
+
+    assert {each.rule.partition(".")[0] for each in broken_rules(story)} >= {"19", "20", "21"}
 
 
 def test_a_planted_fault_is_found_and_shrinks_to_a_test(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,7 +10,6 @@ from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.v1alpha1.llmservice_copies import MAX_COPIES
 from noctaya_core.turns import Turn
 from noctaya_core.turns.messages import turn_id
 
@@ -37,6 +36,7 @@ from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches
+from noctaya_operator.plan.copy_record import NUMBERS
 from noctaya_operator.room.accounts import lacks_room, pod_of_template
 from noctaya_operator.room.copies import Claims
 from noctaya_operator.room.pods import placement_of
@@ -208,5 +208,5 @@ class Contenders:
 
 def _cache_claim_of(service: Key, pod: Object) -> str:
     """Name the copy of the service's own cache that a Pod mounts; empty for none."""
-    own = {names.copy_claim_name(service.name, number) for number in range(1, MAX_COPIES + 1)}
+    own = {names.copy_claim_name(service.name, number) for number in NUMBERS}
     return next((claim for claim in pod["spec"].get("claims") or () if claim in own), "")

@@ -16,6 +16,7 @@ from world.machine import monotonic
 
 CARD_MIB = 24576
 HAMI_SLOTS = 10
+VOLUME_CONFLICT = "node(s) had volume node affinity conflict"
 _COUNTED_BY_HAMI = {GPU_MEMORY, "nvidia.com/gpucores", "nvidia.com/gpumem-percentage"}
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
@@ -72,7 +73,7 @@ def objections_of(state: State, pod: Pod, node: Node) -> list[str]:
         return lacking
     disks = filter(None, (disk_of(state, key) for key in claims_of(pod).values()))
     if any(disk.node not in {"", node.name} or disk.zone not in {"", node.zone} for disk in disks):
-        return ["node(s) had volume node affinity conflict"]
+        return [VOLUME_CONFLICT]
     if not all(
         _has_company(state, pod, node, term) for term in _affinity(pod, "podAffinity").get(_REQUIRED, ())
     ):

@@ -14,6 +14,7 @@ from noctaya_operator.kube.resources import SECRETS as SECRET_OBJECTS
 from noctaya_operator.kube.resources import SERVICES as SERVICE_OBJECTS
 
 from world import Defect, World
+from world.kubernetes.state import CORDON
 from world.machine import monotonic
 from world.programs.engine import engines_in
 from world.search.manifests import (
@@ -84,6 +85,29 @@ class Faults:
         node = self.record.starts_of(name)[-1].pod.node
         if node.name in world.state.nodes:
             world.remove_node(node.name)
+
+    def cordon(self, name: str) -> None:
+        """The node on which a service ran last takes no new Pods."""
+        for node in self._last_node(name):
+            self._hurt().cordon(node)
+
+    def drain(self, name: str) -> None:
+        """The node on which a service ran last is cordoned, and its Pods are evicted."""
+        for node in self._last_node(name):
+            self._hurt(destroys=True).drain(node)
+
+    def occupy(self, name: str) -> None:
+        """A training job asks for the GPUs of the node on which a service ran last."""
+        for node in self._last_node(name):
+            self._hurt().occupy(node)
+
+    def sell_out(self, zone: str) -> None:
+        self._hurt().sell_out(zone)
+
+    def _last_node(self, name: str) -> set[str]:
+        """Empty if the service has never started, or the node has left."""
+        last = {start.pod.node.name for start in self.record.starts_of(name)[-1:]}
+        return last & self._world.state.nodes.keys()
 
     def spoil_engine(self, name: str, defect: str) -> None:
         """The oldest running engine gets a `Defect`, and its health check stays green."""
@@ -163,6 +187,10 @@ class Faults:
             world.set_outage(what, down=False)
         for name in world.state.nodes:
             world.set_node(name, up=True)
+            if CORDON in world.state.nodes[name].taints:
+                world.uncordon(name)
+        world.vacate()
+        world.sell_out()
         if self._restart is not None:
             await self._restart
         for fault in self.record.faults:

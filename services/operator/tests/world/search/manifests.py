@@ -97,3 +97,7 @@ def stays_awake(service: Object) -> bool:
     if field(service, KEEP) == "awake":
         return True
     return any(field(service, f"scaling.{name}") for name in ("min", "schedules", "keepWarm"))
+
+
+def has_copies(service: Object) -> bool:
+    return field(service, "cache.maxCopies", 1) > 1

@@ -182,6 +182,45 @@ class Fault:
 
 
 @dataclass
+class Stall:
+    """A model has no replica on a node, and only its claim keeps its Pod from a free GPU."""
+
+    name: str
+    has_copy_there: bool
+    began_at: float
+    ended_at: float = inf
+
+
+class Contents(NamedTuple):
+    """What the disk of a claim holds."""
+
+    weights: set[tuple[str, str]]
+    """The source and the commit of each file."""
+    adapters: set[str]
+    """The names of their folders."""
+
+
+class Switch(NamedTuple):
+    """A Deployment gets another claim of its service."""
+
+    name: str
+    at: float
+    former: Contents
+    new: Contents
+    running: list[str]
+    """The replicas that have a node, and aren't told to stop."""
+
+
+class Deletion(NamedTuple):
+    """The operator deletes a claim of a service."""
+
+    name: str
+    at: float
+    lost: Contents
+    kept: list[Contents]
+
+
+@dataclass
 class Record:
     journal: Journal
     step_ends: list[float] = member(default_factory=list)
@@ -197,6 +236,9 @@ class Record:
     faults: list[Fault] = member(default_factory=list)
     requests: list[Request] = member(default_factory=list)
     stops: list[Stop] = member(default_factory=list)
+    stalls: list[Stall] = member(default_factory=list)
+    switches: list[Switch] = member(default_factory=list)
+    deletions: list[Deletion] = member(default_factory=list)
     replicas: dict[str, list[Pod]] = member(default_factory=dict)
     """All that each service has had, the oldest first."""
     defective: set[Pod] = member(default_factory=set)

@@ -18,12 +18,14 @@ from world.kubernetes.state import condition
 from world.machine import moment_of
 from world.outside import Weights
 from world.search.cases import Case, answers_as_written
+from world.search.copies import copies_serve_the_model
 from world.search.keys import UNKNOWN, key_in
 from world.search.manifests import (
     KEEP,
     SERVICES,
     changed,
     field,
+    has_copies,
     is_kept_asleep,
     runtime_of,
     stays_awake,
@@ -65,7 +67,7 @@ def broken_in(story: Story, record: Record) -> list[Broken]:
             Broken("4. the status is green before an update was tried", step, name, "for helm --wait")
         )
     found += [*answers_are_finished(record), *working_replicas_stay(record), *repairs_do_no_harm(record)]
-    found += [*status_follows_the_cluster(record), *updates_end(record)]
+    found += [*status_follows_the_cluster(record), *updates_end(record), *copies_serve_the_model(record)]
     return [*found, *adapters_keep_their_names(record), *comes_to_rest(record, len(story.steps))]
 
 
@@ -242,6 +244,14 @@ def no_gpu_works(case: Case) -> bool:
     return not case.visit.has_another_node
 
 
+def cache_is_at_the_broken_gpu(case: Case) -> bool:
+    """The only copy of the weights is on that node, and you have not set `cache.maxCopies`."""
+    start = case.visit.last_start
+    if start is None or start.obstacle is not Obstacle.GPU:
+        return False
+    return bool(start.disk.node) and not has_copies(case.visit.service)
+
+
 def source_went_bad(case: Case) -> bool:
     """The source got a bad commit. Rule 8 says whether that may be fetched."""
     start = case.visit.last_start
@@ -250,7 +260,7 @@ def source_went_bad(case: Case) -> bool:
     return bool(start.file.weights.defect) and start.file.weights.commit != Weights().commit
 
 
-BEYOND_REPAIR = (no_gpu_works, source_went_bad)
+BEYOND_REPAIR = (no_gpu_works, cache_is_at_the_broken_gpu, source_went_bad)
 
 
 def spec_cannot_work(case: Case) -> bool:

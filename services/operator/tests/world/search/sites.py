@@ -53,6 +53,7 @@ SITES = {
     "two nodes": Site((1, 1), {"storage": "network"}),
     "two nodes with disks": Site((1, 1)),
     "rented GPUs": Site((), {"storage": "network", "rentable": 2}),
+    "rented in two zones": Site((), {"storage": "zonal", "rentable": 2, "zones": ("a", "b")}),
     "quota": Site((2,), quota={f"requests.{GPU}": "1"}),
     "HAMi": Site(
         (1,),

@@ -10,10 +10,11 @@ from noctaya_api import names
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.objects import Object, annotations_of
 
-from world import GPU, Answer, Pod, World, simulated
+from world import GPU, Answer, Node, Pod, World, simulated
 from world.machine import monotonic, timestamp
 from world.outside import Defect
 from world.programs.engine import engines_in
+from world.search.copy_witness import CopyWitness, mounted_claim
 from world.search.faults import Faults
 from world.search.keys import OPEN, key_in, possible_keys
 from world.search.manifests import (
@@ -95,6 +96,9 @@ class Stage(Faults):
         self._sent: list[asyncio.Task[Answer]] = []
         self._witness = Witness(world, self.record)
         world.state.store.listeners.append(self._witness)
+        self._copy_witness = CopyWitness(world, self.record)
+        world.state.store.listeners.append(self._copy_witness)
+        world.kubernetes.followers.append(self._copy_witness.look_for_stalls)
 
     async def take(self, step: Step) -> None:
         self._taking = step
@@ -164,6 +168,9 @@ class Stage(Faults):
         """Do as `noctaya stop` does."""
         await self.edit(name, {f"annotations.{names.ANNOTATION_STOP}": timestamp()})
 
+    def add_node(self, name: str) -> None:
+        self._world.add_node(Node(name, labels={"pool": "gpu"}))
+
     async def undo(self) -> None:
         """Apply the manifests that the story began with."""
         await self.apply(self._versions[0])
@@ -176,6 +183,7 @@ class Stage(Faults):
         world = self._world
         await asyncio.gather(*self._sent)
         world.state.store.listeners.remove(self._witness)
+        world.state.store.listeners.remove(self._copy_witness)
         self.record.pods = world.state.history
         self.record.passes = dict(world.passes)
         self.record.replicas = {name: world.replicas(name, ever=True) for name in self._services}
@@ -384,7 +392,7 @@ class Stage(Faults):
                 name=name,
                 services=[each[name] for each in self._versions],
                 weights=self._weights(name),
-                adapters=world.cache(name).adapters(),
+                adapters=world.cache(name, claim=mounted_claim(world, name)).adapters(),
                 at=monotonic(),
                 objects=self._objects(),
                 notices={each for pod in pods for each in notices_on(pod.stored)},

@@ -25,7 +25,7 @@ _SERVICE_FEATURES: list[list[Changes]] = [
     [
         {},
         _PREWARMED,
-        _PREWARMED,
+        _PREWARMED | {"cache.maxCopies": 2},
         _PREWARMED | {"cache.strategy": "SharedPVC", "cache.storageClassName": "shared"},
         _PREWARMED | {"cache.strategy": "HostPath"},
         {"cache.strategy": "PerReplica"},
@@ -77,6 +77,9 @@ def _faults(services: list[str]) -> st.SearchStrategy[Step]:
         _step("kill_operator", [0, 20, 600]),
         _step("damage", services, [*_DAMAGE, "patch"]),
         _step("break_gpu", services),
+        _step("cordon", services),
+        _step("drain", services),
+        _step("occupy", services),
     )
 
 
@@ -159,7 +162,10 @@ def stories(draw: st.DrawFn, length: int = STEPS) -> Story:
     for service in map(objects.get, services):
         if service.get("cache.strategy") == "HostPath":
             objects["engine"].pop("podSecurity.level", None)  # which would refuse it
-        needs_cache = service.get("model.source", {}).get("uri", "").startswith(("s3", "oci"))
+        uri = service.get("model.source", {}).get("uri", "")
+        if uri.startswith("pvc"):
+            service.pop("cache.maxCopies", None)
+        needs_cache = uri.startswith(("s3", "oci"))
         if needs_cache and service.get("cache.strategy") == "None":
             del service["cache.strategy"]
     story = Story(draw(st.sampled_from(list(SITES))), objects, [])

@@ -10,7 +10,7 @@ from samples import OCI
 from world.search.edits import DAY, HOURS, mounting, variants
 from world.search.manifests import GATEWAY, KEEP
 from world.search.story import Changes
-from world.short import settings
+from world.short import copies, settings
 from world.short.incident import (
     ASLEEP,
     AWAKE,
@@ -27,6 +27,7 @@ from world.short.incident import (
 _ENGINE = {"lifecycle.preStopDrain": True, "lifecycle.engineDrains": True, "podSecurity.level": "restricted"}
 _PREWARMED = {"cache.prewarm": True, "cache.replace": True, "cache.kernels": True}
 _GUARDED = _PREWARMED | {"updatePolicy": "Rollback"}
+_COPIED = _GUARDED | copies.TWO
 _USUAL = {"engine": _ENGINE, "chat": _GUARDED}
 _SELECTED = {"labels.gateway": GATEWAY}
 _SCALING = {"scaling.max": 2, "scaling.target": 1}
@@ -513,8 +514,28 @@ SETUPS = [
         "local disks",
         "two nodes with disks",
         _USUAL,
-        [_STRANDED, _BROKEN_GPU, _asleep(replace(_LOST_NODE, unanswered=""))],
+        [
+            _STRANDED,
+            replace(_BROKEN_GPU, unanswered=copies.ONLY_ONE),
+            _asleep(replace(_LOST_NODE, unanswered=copies.ONLY_ONE)),
+            *copies.WITH_ONE_COPY,
+        ],
     ),
+    Setup("copies", "two nodes with disks", _USUAL | {"chat": _COPIED}, copies.ON_LOCAL_DISKS),
+    Setup(
+        "copies without a policy",
+        "two nodes with disks",
+        _USUAL | {"chat": _PREWARMED | copies.TWO},
+        copies.WITHOUT_A_POLICY,
+    ),
+    Setup(
+        "copies with adapters",
+        "two nodes with disks",
+        _USUAL | {"chat": _COPIED | {"variants": variants(sql="sql")}},
+        copies.WITH_ADAPTERS,
+    ),
+    Setup("copies in turns", "one GPU", _USUAL | {"chat": _COPIED, "code": _COPIED}, copies.IN_TURNS),
+    Setup("copies in zones", "rented in two zones", _USUAL | {"chat": _COPIED}, copies.IN_ZONES),
     Setup(
         "HostPath", "two nodes", {"chat": _GUARDED | {"cache.strategy": "HostPath"}}, [_asleep(_REMOVED_NODE)]
     ),

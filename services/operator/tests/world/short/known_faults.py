@@ -26,16 +26,6 @@ KNOWN_FAULTS = [
         ["4. the status is green without an answer", "16. no red status names the cause"],
     ),
     KnownFault(
-        "A model stays at the broken GPU beside its cache, although another node is free.",
-        ["local disks: broken GPU, asleep"],
-        ["1. a model no longer answers", _UNANSWERED],
-    ),
-    KnownFault(
-        "A model waits for the lost node of its cache, although another node is free.",
-        ["local disks: node down, asleep"],
-        [_UNANSWERED],
-    ),
-    KnownFault(
         "Without a policy, new weights replace the gateway, which then refuses the requests that it holds.",
         ["Replace: new weights, asleep"],
         [_UNANSWERED],
