@@ -189,7 +189,7 @@ def test_an_engine_that_ignores_adapters_breaks_the_rule_for_names(monkeypatch: 
 
 def test_a_careless_operator_breaks_the_rules_for_copies(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("noctaya_operator.decide.copies.steps.PATIENCE", 200)
-    monkeypatch.setattr(Inventory, "is_complete", lambda *_: True)
+    monkeypatch.setattr(Inventory, "is_complete", lambda inventory, _: inventory.content is not None)
     monkeypatch.setattr(effects, "_unwanted", lambda inventory: {1}.intersection(inventory.others))
     objects = {"chat": {"cache.prewarm": True, "cache.maxCopies": 2}}
     story = Story("two nodes with disks", objects, [("pause", 1000), ("cordon", "chat"), ("ask", "chat")])

@@ -51,7 +51,8 @@ def only_complete_copies_are_mounted(record: Record) -> Findings:
         adapters = {f"{each['name']}-{each['digest']}" for each in variants if "digest" in each}
         # A lost or emptied claim has nothing to compare with. Rule 8 judges the commit then.
         same = new.weights & former.weights if former.weights else new.weights
-        if not (same and adapters <= new.adapters):
+        is_complete = same and adapters <= new.adapters
+        if not (is_complete or damage_is_unseen(record, name, at)):
             yield "20. an incomplete copy is mounted", at, name, f"{new} after {former}"
         if running:
             yield "20. the claim changes under a replica", at, name, running
@@ -79,6 +80,11 @@ def another_fault_is_in_the_way(record: Record, stall: Stall) -> bool:
     """The source, the API server or the operator itself was away too."""
     harmless = _OF_NODES | {"push"} | ({"outage"} if stall.has_copy_there else set())
     return any(each.step[0] not in harmless for each in record.faults_in(stall.began_at, stall.ended_at))
+
+
+def damage_is_unseen(record: Record, name: str, at: float) -> bool:
+    """Somebody has deleted files, which only a Pod that mounts the copy can notice."""
+    return any(each.step[:2] == ("damage", name) for each in record.faults_in(0, at))
 
 
 def cache_was_made_anew(record: Record, name: str, at: float) -> bool:

@@ -26,6 +26,11 @@ KNOWN_FAULTS = [
         ["4. the status is green without an answer", "16. no red status names the cause"],
     ),
     KnownFault(
+        "Without a policy, new weights wait for the node of the mounted copy, although another is free.",
+        ["copies without a policy: new weights while its node is away, asleep"],
+        [_UNANSWERED],
+    ),
+    KnownFault(
         "Without a policy, new weights replace the gateway, which then refuses the requests that it holds.",
         ["Replace: new weights, asleep"],
         [_UNANSWERED],

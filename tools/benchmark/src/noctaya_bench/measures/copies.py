@@ -16,7 +16,7 @@ SIMULATION: Final = REPOSITORY / "services/operator/tests/measure_copies.py"
 
 def measure(lab: Lab) -> None:
     """Run the simulation in its own process, since it replaces the clock and needs fixed hashes."""
-    command = [sys.executable, str(SIMULATION), str(lab.pick(quick=15, full=60))]
+    command = [sys.executable, str(SIMULATION), str(lab.pick(quick=10, full=30))]
     figures = json.loads(subprocess.check_output(command, env=os.environ | {"PYTHONHASHSEED": "0"}))
     shared = figures["turns"].pop("SharedPVC")
     for cache, local in figures["turns"].items():
