@@ -99,7 +99,7 @@ def healthy_wakes_are_plain(record: Record, name: str) -> Findings:
         if request is None or not _is_healthy_wake(record, before, start, request):
             continue
         for each in work:
-            if request.sent_at <= each.at <= request.ended_at:
+            if request.sent_at <= each.at <= request.ended_at and not fills_another_copy(each, start):
                 yield "12. a healthy wake asks the hub, or hashes weights", each.at, each.pod.name
 
 
@@ -122,6 +122,12 @@ def owner_asked_for_the_newest(record: Record, served: Start, start: Start) -> b
     if start.file.source != served.file.source:
         return True
     return _is_fetched_anew(record, name, served.at - RECOVERY, start.at)
+
+
+def fills_another_copy(work: Work, start: Start) -> bool:
+    """You set `cache.maxCopies`, and another node gets the weights for the next time."""
+    job = names.copy_job_name(start.pod.labels[names.LABEL_LLMSERVICE])
+    return work.pod.name.startswith(job) and work.pod.node is not start.pod.node
 
 
 def commit_is_gone(record: Record, served: Start, start: Start) -> bool:
