@@ -23,7 +23,6 @@ ODD: dict[str, Any] = {
     "no-model": {"spec": {"runtime": GOOD["runtime"]}},
     "empty-spec": {"spec": {}},
     "no-spec": {},
-    "text-spec": {"spec": "later"},
     "odd-quantity": {"spec": {**GOOD, "resources": {"cpu": "lots"}}},
     "odd-duration": {"spec": {**GOOD, "scaling": {"scaleDownStabilization": "soon"}}},
     "odd-strategy": {"spec": {**GOOD, "cache": {"strategy": "Cloud"}}},
@@ -32,6 +31,7 @@ ODD: dict[str, Any] = {
     f"long-{'x' * 60}": {"spec": GOOD},
 }
 UNWRITABLE: dict[str, Any] = {
+    "text-spec": {"spec": "later"},
     "list-model": {"spec": {**GOOD, "model": ["hf://org/model"]}},
     "odd-number": {"spec": {**GOOD, "scaling": {"max": "many"}}},
 }
