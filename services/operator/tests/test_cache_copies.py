@@ -374,3 +374,12 @@ async def test_an_outdated_copy_loses_its_former_weights() -> None:
         swap_cordons(world)
         await wake(world, "gpu-1")
         assert world.cached() == {"hf://org/new"}
+
+
+@simulated
+async def test_after_a_failed_copy_nobody_is_told_that_all_nodes_are_taken() -> None:
+    async with slept() as world:
+        world.set_outage("hub", down=True)
+        world.occupy("gpu-1")
+        answer = await world.ask()
+        assert "no node that can reach the model's cache has room" in str(answer)

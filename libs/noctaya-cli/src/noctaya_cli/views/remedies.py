@@ -480,8 +480,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
 }
 _TIED_TO_CACHE: Final = Remedy(
     "The model can run only where its cache is, so other nodes don't help it.",
-    "Make room there, or bring that node back if it is cordoned or down. To let the model use other nodes, "
-    "set `cache.maxCopies` to 2 on a prewarmed `NodeLocalPVC`, or deploy it with `--cache-copies 2`.",
+    "Make room there, or bring that node back if it is cordoned or down. With `cache.maxCopies` above 1 on a "
+    "prewarmed `NodeLocalPVC`, or `--cache-copies 2`, a copy is made on another node after a minute.",
 )
 _HELD_BY_VOLCANO: Final = Remedy(
     "Volcano has found no room for the Pod, in its queue or on the nodes.",

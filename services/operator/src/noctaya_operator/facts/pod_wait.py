@@ -228,16 +228,18 @@ def with_cache_advice(wait: PodWait, service: ServiceObjects, misplaced: str) ->
 def with_only_cache(
     wait: PodWait, service: ServiceObjects, cache: CacheFacts, free_nodes: Sequence[str]
 ) -> PodWait:
-    """Name the place of a model's only cache, and a node with room from which it keeps the engine's Pod."""
+    """Name a node with room from which the cache keeps the engine's Pod, and the place of an only cache."""
     plan = service.plan
     home = cache.home
-    if home is None or plan.service.spec.cache.copy_limit > 1 or node_of(service.backend_pods):
+    if home is None or node_of(service.backend_pods):
         return wait  # a further replica is not helped by copies
     has_other_cause = (
         cache.stranded or cache.node_lost or cache.misplaced or not WAITS[wait.cause].blames_nodes
     )
     if has_other_cause or wait is service.status.pod_wait:
         return wait
+    if plan.service.spec.cache.copy_limit > 1:
+        return _beside_free_node(wait, min(free_nodes)) if free_nodes else wait
     tied = wait.model_copy(update={"cache_node": home.node, "cache_zone": home.zone})
     if not free_nodes and not home.rules_out_nodes:
         return tied
@@ -253,6 +255,11 @@ def with_only_cache(
     place = f"on node {home.node}" if home.node else f"in zone {home.zone}"
     message = f"the model's only cache is {place}, and {obstacle}; {_advice_on_copies(plan, free)}"
     return tied.model_copy(update={"cause": cause, "free_node": free, "message": message})
+
+
+def _beside_free_node(wait: PodWait, node: str) -> PodWait:
+    message = f"{NO_ROOM_AT_CACHE}; node {node} has room, but no complete copy"
+    return wait.model_copy(update={"free_node": node, "message": message})
 
 
 def _advice_on_copies(plan: ServicePlan, free_node: str | None) -> str:
