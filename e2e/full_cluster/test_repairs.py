@@ -78,6 +78,16 @@ def test_damaged_kernels_and_a_bad_node_are_repaired_without_the_hub(lab: Lab, s
 
 
 @pytest.mark.release
+def test_damaged_kernels_of_the_images_own_user_are_removed(scene: Scene) -> None:
+    runtime = scene.runtime(vllm=True, spec={"podSecurity": {}}, STUB_COMPILES="true")
+    model = ServedModel(scene, runtime, cache={"kernels": True})
+    scene.await_zero()
+    model.disk.cut("compiled/**/vllm_compile_cache.py")
+    model.assert_answers()
+    model.assert_repaired("Kernels")
+
+
+@pytest.mark.release
 def test_an_emptied_cache_is_refilled_each_time(lab: Lab, scene: Scene) -> None:
     """With `-s`, it prints the waits that the manual's page on performance quotes."""
     model = ServedModel(scene, llama_cpp(scene, is_upstream=lab.cluster.name == "host"))

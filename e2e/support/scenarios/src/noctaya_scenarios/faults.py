@@ -71,6 +71,15 @@ def no_new_pods(scene: Scene) -> Iterator[None]:
 
 
 @contextmanager
+def cordoned(lab: Lab, node: str) -> Iterator[None]:
+    try:
+        lab.kubectl("cordon", node)
+        yield
+    finally:
+        lab.kubectl("uncordon", node)
+
+
+@contextmanager
 def drained(lab: Lab, node: str) -> Iterator[None]:
     """Bare Pods stay: they belong to scenarios that wait for their turn, and would not come back."""
     kept = "--ignore-daemonsets", f"--pod-selector=!{BARE_POD_LABEL}"

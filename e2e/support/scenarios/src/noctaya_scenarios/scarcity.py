@@ -26,9 +26,9 @@ class Run(NamedTuple):
 
 
 @contextmanager
-def offered(scene: Scene, resource: str, count: int) -> Iterator[str]:
-    """Give one node this much of a resource. Yields the node's name."""
-    node = scene.api.items("/api/v1/nodes")[0]["metadata"]["name"]
+def offered(scene: Scene, resource: str, count: int, node: str = "") -> Iterator[str]:
+    """Give one node, by default the first, this much of a resource. Yields the node's name."""
+    node = node or scene.api.items("/api/v1/nodes")[0]["metadata"]["name"]
     scene.api.merge(f"/api/v1/nodes/{node}/status", {"status": {"capacity": {resource: str(count)}}})
     try:
         yield node
