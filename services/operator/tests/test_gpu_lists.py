@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from noctaya_operator.render.affinity import on_labels
+from noctaya_operator.room.placement import required_values
 from world import Node, World, simulated
 
 HOSTNAME = "kubernetes.io/hostname"
@@ -42,3 +43,9 @@ async def test_only_caches_that_tell_gpus_apart_keep_their_kernels() -> None:
         variables = {each["name"] for each in (await world.ask()).pod.spec["containers"][0]["env"]}
         assert "TRITON_CACHE_DIR" in variables
         assert "TVM_FFI_CACHE_DIR" not in variables
+
+
+def test_a_wait_knows_the_listed_node_pools() -> None:
+    pod = {"affinity": on_labels({"pool": ["l4", "a10g"]})}
+    assert required_values(pod, "pool") == ["a10g", "l4"]
+    assert required_values(pod, "zone") == []
