@@ -133,7 +133,8 @@ def test_a_model_wakes_without_its_first_family_and_then_without_its_zone(fleet:
         await_sleep(fleet, "small")
         return labels[FAMILY], labels[ZONE]
 
-    fleet.karpenter.set_pool("l4", cards=["l4", "a10g"])
+    # The pool h100 is in this zone too, and adds a misleading part to Karpenter's refusals.
+    fleet.karpenter.set_pool("l4", cards=["l4", "a10g"], zones=["zone-b"])
     model = {"source": SMALL, "nodeSelector": {FAMILY: ["g6", "g5"]}, **BRIEFLY}
     fleet.deploy({"small": model}, "--cache-copies=2")
     await_sleep(fleet, "small")

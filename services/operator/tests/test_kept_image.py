@@ -130,3 +130,9 @@ async def test_a_foreign_daemon_set_is_left_alone() -> None:
 def test_with_a_device_class_the_pod_tolerates_what_the_engine_does() -> None:
     pod = pod_of(rendered(accelerator={"resourceName": None, "deviceClassName": "gpu.nvidia.com"}))
     assert [each["key"] for each in pod["tolerations"]] == ["nvidia.com/gpu"]
+
+
+def test_the_image_is_kept_on_just_the_listed_kinds() -> None:
+    pod = pod_of(rendered(accelerator={"nodeSelectorIn": {"card": ["a10g", "l4"]}}))
+    term = {"matchExpressions": [{"key": "card", "operator": "In", "values": ["a10g", "l4"]}]}
+    assert pod["affinity"] == {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [term]}}}

@@ -119,6 +119,10 @@ def notice(cluster: Cluster) -> Object:
         ([AT_LIMIT, NOMINATED], "NodeComing"),
         ([NOMINATED, ("FailedScheduling", rooms.LACKING)], "NodeComing"),
         ([("Nominated", "Pod should schedule on: node/fixed")], "Unschedulable"),
+        (
+            [karpenter("incompatible volume requirements; no instance type had enough resources")],
+            "NoMatchingPool",
+        ),
         ([karpenter("node selector term with matchFields is not supported")], "Unschedulable"),
         ([AT_LIMIT], "NodeLimitReached"),
         ([NOMINATED, AT_LIMIT], "NodeLimitReached"),

@@ -33,6 +33,10 @@ _REFUSALS: Final = {
     WaitCause.NODE_LIMIT_REACHED: re.compile(
         r"exceed limits for nodepool|limits have been exhausted|max [\w ,./-]+ reached|exceeded quota"
     ),
+    # Only the cache's zone is wrong, while a pool for other work is always too small.
+    WaitCause.NO_MATCHING_POOL: re.compile(
+        "incompatible volume requirements|volume node affinity conflict|PersistentVolume's node affinity"
+    ),
     WaitCause.TOO_LARGE: re.compile(
         "Insufficient |no instance type ha[sd] enough resources|had the required resources"
     ),
