@@ -339,7 +339,7 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
             is_unsized = accelerator and not (accelerator.memory or spec.accelerator_memory or spec.image)
             if is_unsized and fields["vendor"] == Vendor.AMD and FAMILIES[family].splits_layers:
                 continue
-            fields = with_variables(fields, own[ENV_LABEL])
+            fields = with_variables(fields, _variables(spec, family))
             fields |= {"keepImage": True} if spec.keep_image and not target.has_old_crds else {}
             resource = accelerator.resource if accelerator else ""
             if selector:
