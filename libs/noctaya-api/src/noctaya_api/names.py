@@ -358,6 +358,10 @@ def cache_claim_name(service: str) -> str:
     return f"{service}-cache"
 
 
+MAX_COPIES: Final = 8
+"""The largest `cache.maxCopies`."""
+
+
 def copy_claim_name(service: str, number: int) -> str:
     """Name of the claim of one copy of the cache. The first copy has the number 1."""
     first = cache_claim_name(service)

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Final
 
 from pydantic import Field
 
 from noctaya_api.v1alpha1.base import LIST_TYPE, KubeModel
 from noctaya_api.v1alpha1.scalars import Timestamp
-
-MAX_COPIES: Final = 8
 
 
 class CopyState(StrEnum):

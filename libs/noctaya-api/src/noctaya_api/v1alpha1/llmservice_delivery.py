@@ -10,9 +10,9 @@ from pydantic import Field
 
 from noctaya_api import aliases
 from noctaya_api.model_source import FileFilter, ModelSource, parse_model_source
+from noctaya_api.names import MAX_COPIES
 from noctaya_api.v1alpha1.base import KubeModel, Rule
 from noctaya_api.v1alpha1.core import LocalObjectReference
-from noctaya_api.v1alpha1.llmservice_copies import MAX_COPIES
 from noctaya_api.v1alpha1.scalars import Bool, GoDuration, Int32, NonEmpty, Quantity
 from noctaya_api.v1alpha1.task import Task
 

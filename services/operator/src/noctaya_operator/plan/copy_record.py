@@ -12,7 +12,7 @@ from functools import cache
 from typing import Annotated, Final
 
 from noctaya_api import names
-from noctaya_api.v1alpha1.llmservice_copies import MAX_COPIES
+from noctaya_api.names import MAX_COPIES
 from noctaya_core.manifests.readable import mapping
 from pydantic import AwareDatetime, Field, TypeAdapter, ValidationError
 

@@ -7,7 +7,7 @@ from copy import copy
 from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
-from noctaya_api.v1alpha1.llmservice_copies import MAX_COPIES
+from noctaya_api.names import MAX_COPIES
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_cli.models.settings import kinds
