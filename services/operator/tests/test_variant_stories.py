@@ -170,7 +170,7 @@ async def test_replicas_with_their_own_copies_go_back_to_the_version_that_answer
     async with serving(cache="none") as world:
         await edit(world, sql=world.outside.retrain(SQL.source, is_refused=True))
         assert "could not be loaded" in (await world.ask(model="sql")).text
-        await world.settle(10)
+        await world.settle(120)  # going back takes a new Pod
 
         await assert_answers(world, sql=SQL)
         assert states(world) == {"sql": "Failed"}
