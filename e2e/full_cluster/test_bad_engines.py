@@ -12,7 +12,7 @@ from noctaya_engine_contract.decode_faults import DecodeFaults
 from noctaya_scenarios.chat import Client
 from noctaya_scenarios.delivery import DELIVERY_SECONDS
 from noctaya_scenarios.going_bad import (
-    PATIENCE,
+    CLIENT_TIMEOUT,
     RECOVERY_SECONDS,
     SUSPEND_CORE,
     assert_replaced,
@@ -152,7 +152,7 @@ def test_vllm_with_a_suspended_core_is_replaced(scene: Scene, tmp_path: Path) ->
 def give_up_until_closed(scene: Scene, client: Client) -> None:
     def is_closed() -> bool:
         with suppress(TimeoutError):
-            client.ask(model="chat", within=PATIENCE)
+            client.ask(model="chat", within=CLIENT_TIMEOUT)
         return any("gets no new requests" in each["message"] for each in scene.status()["conditions"])
 
     scene.until(is_closed, within=RECOVERY_SECONDS, what="a closed replica")

@@ -21,7 +21,7 @@ from .one_command import QUESTION, ask, serving
 
 MODEL: Final = "chat"
 FALLBACK: Final = "spare"
-PATIENCE: Final = 30
+CLIENT_TIMEOUT: Final = 30
 """Seconds after which a client leaves."""
 _NOCTAYA: Final = Path(sys.executable).with_name("noctaya")
 
@@ -35,9 +35,9 @@ class FaultyRun:
     def who_answers(self) -> str:
         """Ask the model once. Returns the name of the model that has answered, if any has."""
         body = {"model": MODEL, "messages": QUESTION, "max_tokens": 1}
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + CLIENT_TIMEOUT
         try:
-            with self.client.stream("POST", "/chat/completions", json=body, timeout=PATIENCE) as answer:
+            with self.client.stream("POST", "/chat/completions", json=body, timeout=CLIENT_TIMEOUT) as answer:
                 content = b""
                 for chunk in answer.iter_bytes():
                     if time.monotonic() > deadline:  # heartbeats defeat the timeout

@@ -19,7 +19,7 @@ from noctaya_scenarios.manifests import ACCELERATOR, STUB_IMAGE, merged
 from noctaya_scenarios.release import REPOSITORY
 from noctaya_scenarios.scene import READY_SECONDS, Scene, holds
 
-PATIENCE: Final = 30.0
+CLIENT_TIMEOUT: Final = 30.0
 """Seconds after which a client leaves."""
 RECOVERY_SECONDS: Final = 420.0
 SUSPEND_CORE: Final = """
@@ -66,11 +66,11 @@ def real_vllm(scene: Scene, folder: Path) -> str:
 
 
 def await_answer_of(scene: Scene, client: Client, service: str = "chat") -> None:
-    """Ask for `chat` until this service answers. Each request is given up after `PATIENCE`."""
+    """Ask for `chat` until this service answers. Each request is given up after `CLIENT_TIMEOUT`."""
 
     def is_answered() -> bool:
         try:
-            answer = client.ask(model="chat", within=PATIENCE, temperature=0)
+            answer = client.ask(model="chat", within=CLIENT_TIMEOUT, temperature=0)
         except TimeoutError:
             return False
         return answer.status == 200 and answer.json()["model"] == service

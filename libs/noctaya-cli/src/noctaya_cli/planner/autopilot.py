@@ -28,7 +28,8 @@ def autopilot_notes(engine: Engine, spec: ModelSpec, service: Object, target: Ta
 
 
 def _refusals(engine: Engine, spec: ModelSpec, service: Object) -> Iterator[str]:
-    strategy, selector = cache_strategy(service), engine.runtime.spec.accelerator.node_labels
+    strategy = cache_strategy(service)
+    selector = engine.runtime.spec.accelerator.node_labels
     if engine.resource and not selector.keys() & {_CARD, _COMPUTE_CLASS}:
         yield f"a Pod that doesn't name its GPU; give {spec.option('nodeSelector')} with {_CARD}"
     for key in sorted(selector.keys() & _REFUSED_LABELS):
