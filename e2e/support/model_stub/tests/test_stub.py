@@ -152,7 +152,7 @@ async def test_a_slow_health_check_answers_late(client: httpx.AsyncClient) -> No
     async with quick() as stub:
         stub.behaviour.health_delay = 3600.0
         with pytest.raises(httpx.ReadTimeout):
-            await client.get(f"{stub.url}/health", timeout=0.1)
+            await client.get(f"{stub.url}/health", timeout=httpx.Timeout(60, read=0.1))
         assert (await client.get(f"{stub.url}/v1/models")).status_code == 200
 
 
