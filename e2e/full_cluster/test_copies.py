@@ -183,7 +183,10 @@ def deploy_llama_server(lab: Lab, scene: Scene, hub: Hub) -> Client:
     command += ["--", "--grammar", "root ::= [a-z]+"]  # random weights would write invalid UTF-8
     variables = {"KUBECONFIG": str(lab.cluster.kubeconfig), "HF_ENDPOINT": hub.address}
     subprocess.run(command, env=os.environ | variables, check=True)
-    scene.change(scaling={"drainTimeout": "20s"})  # an evicted Pod of this runtime waits for all of it
+    scene.change(
+        scaling={"drainTimeout": "20s"},  # an evicted Pod of this runtime waits for all of it
+        resources={"cpu": "10m"},  # the drain also moves the Pods of waiting scenarios to the other node
+    )
     scene.await_condition("Ready", "True", "ScaledToZero")
     scene.await_members(["chat"])
     client = scene.await_reach(GATEWAY)
