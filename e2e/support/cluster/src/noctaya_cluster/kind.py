@@ -60,7 +60,7 @@ class KindCluster(Cluster):
         with suppress(OSError):  # the user has named a folder with other files
             self._folder.rmdir()
 
-    def load_image(self, *archives: Path) -> None:
+    def _load_image(self, *archives: Path) -> None:
         for archive in archives:
             run(self._program, "load", "image-archive", f"--name={self.key}", archive, timeout=SECONDS)
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from noctaya_kit import Object
 from noctaya_parts import Report, ToolError, ensure
+from noctaya_parts.cache import locked
 
 from .diagnostics import collect
 from .health import find_faults
@@ -63,6 +64,11 @@ class Cluster(ABC):
 
     def load_image(self, *archives: Path) -> None:
         """Load `docker save` archives into every node."""
+        # containerd fails with "already exists" if two processes import the same image at once.
+        with locked(self._folder.with_name("images.lock"), waiting=lambda: None):
+            self._load_image(*archives)
+
+    def _load_image(self, *archives: Path) -> None:
         loader = image_loader(self.kubectl.run("config", "current-context").strip())
         for archive in archives:
             loader.load(archive)

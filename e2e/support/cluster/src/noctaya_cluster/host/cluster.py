@@ -64,7 +64,7 @@ class HostCluster(Cluster):
         with self._lock():
             self._remove()
 
-    def load_image(self, *archives: Path) -> None:
+    def _load_image(self, *archives: Path) -> None:
         for archive in archives:
             if not archive.is_file():
                 raise ToolError(f"there is no image archive {archive}")
