@@ -22,7 +22,7 @@ from ..busy.replay import LEAST_THROUGHPUT, Outcome
 from ..busy.run import Run
 from ..cached_run import NATIVE_ENGINE
 from ..figures import percentile, written
-from ..lab import Lab
+from ..lab import Lab, say
 from ..request import first_token
 from .swaps import ENGINE, engine_arguments, find_engine
 
@@ -87,7 +87,8 @@ def _compare(lab: Lab, *, alone: int, ours: int) -> None:
     rates = {way: mean(each.throughput for each in rounds) for way, rounds in outcomes.items()}
     share = rates[OURS] / rates[ALONE]
     lab.finding.at_most(f"throughput >= {LEAST_THROUGHPUT} x", LEAST_THROUGHPUT, share, f"{written(share)} x")
-    lab.expect_none("nothing fails", sum(each.failed for each in outcomes[ALONE] + outcomes[OURS]), "failed")
+    for way, rounds in outcomes.items():
+        lab.expect_none(f"nothing fails with {way}", sum(each.failed for each in rounds), "failed")
 
 
 def _cells(rounds: Sequence[Outcome]) -> list[str]:
@@ -108,6 +109,8 @@ def _play(lab: Lab, url: str, seed: int) -> Outcome:
         while wait([batch], LIGHT_EVERY).not_done:
             chats[time.time()] = threads.submit(first_token, client, MODEL)
     result = json.loads(batch.result().read_text())
+    for error in filter(None, result["errors"]):
+        say(f"  a request of round {seed + 1} has failed: {error}")
     # The tool takes long to start, so only the chats of its last seconds ran beside the batch.
     ended_at = batch.result().stat().st_mtime
     waits = [chat.result() for at, chat in chats.items() if 0 < ended_at - at < result["duration"]]
@@ -119,7 +122,8 @@ def _run_batch(lab: Lab, url: str, seed: int) -> Path:
     results = lab.folder / f"batch-{seed}.json"
     argv = [lab.program("vllm"), "bench", "serve", f"--base-url={url}", f"--served-model-name={MODEL}"]
     argv += [f"--model={ensure_model(MODELS[MAIN])}", "--dataset-name=random", f"--seed={seed}", *BATCH]
-    argv += ["--temperature=0", "--disable-tqdm", "--save-result", f"--result-filename={results}"]
+    argv += ["--temperature=0", "--disable-tqdm"]
+    argv += ["--save-result", "--save-detailed", f"--result-filename={results}"]
     env = os.environ | {"OPENAI_API_KEY": BATCH_TEAM.key, "HF_HUB_OFFLINE": "1", "no_proxy": "*"}
     done = subprocess.run(argv, env=env, check=False, capture_output=True, text=True, timeout=900)
     if done.returncode:
