@@ -142,7 +142,7 @@ LABEL org.opencontainers.image.title="noctaya-llamacpp-server" \
 
 FROM ${IMAGE}-image
 ARG PYTHON_IMAGE
-ARG VERSION=0.12.0
+ARG VERSION=0.13.0
 ARG REVISION=unknown
 ARG CREATED=1970-01-01T00:00:00Z
 LABEL org.opencontainers.image.version="${VERSION}" \

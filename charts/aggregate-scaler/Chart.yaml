@@ -2,8 +2,8 @@ apiVersion: v2
 name: noctaya-aggregate-scaler
 description: One view of the demand of several gateways, for KEDA - Noctaya without its operator
 type: application
-version: 0.12.0
-appVersion: 0.12.0
+version: 0.13.0
+appVersion: 0.13.0
 kubeVersion: ">=1.30.0-0"
 keywords: [llm, inference, scale-to-zero, keda, external-scaler]
 annotations:

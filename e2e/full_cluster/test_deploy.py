@@ -27,7 +27,7 @@ from noctaya_small_models.random_models import write_shallow_model
 # Both scenarios create and delete the same runtime, and the first begins with a cluster that lacks it.
 pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.xdist_group("deploy")]
 
-IMAGE = "noctaya.invalid/noctaya/llamacpp-server:0.12.0"
+IMAGE = "noctaya.invalid/noctaya/llamacpp-server:0.13.0"
 MODEL, NAME = "hf://org/SmolLM2-135M-GGUF:Q8_0", "smollm2-135m-q8-0"
 HUB_NAME = "org/SmolLM2-135M-GGUF"
 TOKEN, KEY = "hf_token_of_the_test", "the-api-key-of-the-test"

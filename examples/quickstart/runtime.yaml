@@ -7,7 +7,7 @@ spec:
   family: llamacpp
   vendor: cpu
   container:
-    image: noctaya.invalid/noctaya/llamacpp-server:0.12.0
+    image: noctaya.invalid/noctaya/llamacpp-server:0.13.0
     command: [noctaya-llamacpp]
     args:
       - --model

@@ -137,10 +137,10 @@ def test_the_operator_takes_every_flag_it_is_given(
         (
             {},
             {
-                "operator": "noctaya.invalid/noctaya/noctaya:0.12.0",
-                "gateway": "noctaya.invalid/noctaya/noctaya-gateway:0.12.0",
-                "aggregate-scaler": "noctaya.invalid/noctaya/noctaya-aggregate-scaler:0.12.0",
-                "prewarm": "noctaya.invalid/noctaya/noctaya-prewarm-agent:0.12.0",
+                "operator": "noctaya.invalid/noctaya/noctaya:0.13.0",
+                "gateway": "noctaya.invalid/noctaya/noctaya-gateway:0.13.0",
+                "aggregate-scaler": "noctaya.invalid/noctaya/noctaya-aggregate-scaler:0.13.0",
+                "prewarm": "noctaya.invalid/noctaya/noctaya-prewarm-agent:0.13.0",
                 "oras": "ghcr.io/oras-project/oras:v1.3.0",
             },
         ),
@@ -162,15 +162,15 @@ def test_the_operator_takes_every_flag_it_is_given(
         (
             {"image": {"registry": ""}, "global": {"imageRegistry": "mirror:5000/"}},
             {
-                "operator": "mirror:5000/noctaya:0.12.0",
+                "operator": "mirror:5000/noctaya:0.13.0",
                 "oras": "mirror:5000/oras-project/oras:v1.3.0",
             },
         ),
         (
             {"global": {"imageRegistry": "mirror.example.com/cache"}},
             {
-                "operator": "mirror.example.com/cache/noctaya/noctaya:0.12.0",
-                "gateway": "mirror.example.com/cache/noctaya/noctaya-gateway:0.12.0",
+                "operator": "mirror.example.com/cache/noctaya/noctaya:0.13.0",
+                "gateway": "mirror.example.com/cache/noctaya/noctaya-gateway:0.13.0",
                 "oras": "mirror.example.com/cache/oras-project/oras:v1.3.0",
             },
         ),

@@ -26,7 +26,7 @@ def parent(helm: Helm, tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("umbrella") / "platform"
     folder.mkdir()
     needed = [
-        {"name": CHART_NAMES[name], "version": "0.12.0", "repository": f"file://{CHARTS / name}"}
+        {"name": CHART_NAMES[name], "version": "0.13.0", "repository": f"file://{CHARTS / name}"}
         for name in NAMES
     ]
     described = {"apiVersion": "v2", "name": "platform", "version": "1.0.0", "dependencies": needed}

@@ -15,7 +15,7 @@ COPY --from=build /image /
 WORKDIR /workspace
 USER 65532:65532
 ENTRYPOINT ["/bin/oras"]
-ARG VERSION=0.12.0
+ARG VERSION=0.13.0
 ARG REVISION=unknown
 ARG CREATED=1970-01-01T00:00:00Z
 LABEL org.opencontainers.image.title="oras" \

@@ -2,6 +2,6 @@
 
 from noctaya_api import _forwards
 
-__version__ = "0.12.0"
+__version__ = "0.13.0"
 
 _forwards.install()

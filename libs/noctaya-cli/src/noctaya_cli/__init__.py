@@ -1,3 +1,3 @@
 """The `noctaya` command: LLMServices on one machine, without a cluster."""
 
-__version__ = "0.12.0"
+__version__ = "0.13.0"

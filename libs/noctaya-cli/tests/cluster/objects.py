@@ -74,7 +74,7 @@ def gateway_pod(service: str = "chat", *, number: int = 1, ready: bool = True) -
             "labels": {names.LABEL_MANAGED_BY: names.MANAGED_BY, names.LABEL_GATEWAY: service},
         },
         "spec": {
-            "containers": [{"name": "gateway", "image": "noctaya.invalid/noctaya/noctaya-gateway:0.12.0"}]
+            "containers": [{"name": "gateway", "image": "noctaya.invalid/noctaya/noctaya-gateway:0.13.0"}]
         },
         "status": {"conditions": [{"type": "Ready", "status": str(ready)}]},
     }
@@ -111,7 +111,7 @@ def deployment(
 
 
 def operator(**changes: Any) -> Object:
-    image = changes.pop("image", "noctaya.invalid/noctaya/noctaya:0.12.0")
+    image = changes.pop("image", "noctaya.invalid/noctaya/noctaya:0.13.0")
     args = changes.pop("args", ["--leader-elect=true"])
     return deployment("noctaya-system", "noctaya", OPERATOR_LABELS, image=image, args=args, **changes)
 

@@ -39,7 +39,7 @@ def test_missing_crds_are_not_taken_for_missing_rights(api: FakeApi, cluster: Cl
 
 
 def test_a_build_of_the_same_version_is_no_version_skew(api: FakeApi, cluster: Cluster) -> None:
-    image = "r.example.com/team/noctaya:0.12.0-0123456789ab"
+    image = "r.example.com/team/noctaya:0.13.0-0123456789ab"
     deployments(objects.operator(image=image), objects.keda())(api)
     assert bad(cluster) == []
 
@@ -160,7 +160,7 @@ def test_an_image_of_ours_that_is_missing_is_named_with_the_values_to_set(
 ) -> None:
     images_missing(of=of)(api)
     (found,) = [each for each in examine(cluster, now=NOW) if each.area == of and each.level is Level.PROBLEM]
-    assert "noctaya-gateway:0.12.0 can't be pulled: access is denied" in found.what
+    assert "noctaya-gateway:0.13.0 can't be pulled: access is denied" in found.what
     assert "image.registry" in found.remedy
     assert "global.imagePullSecrets" in found.remedy
 

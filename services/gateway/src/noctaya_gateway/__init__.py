@@ -2,4 +2,4 @@
 of the demand.
 """
 
-__version__ = "0.12.0"
+__version__ = "0.13.0"

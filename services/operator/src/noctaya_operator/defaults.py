@@ -17,9 +17,9 @@ from noctaya_core.pod_template.refusals import template_problems
 
 # Nobody can own a name under `.invalid`, so these are never pulled: they are loaded into the nodes, or the
 # chart names others.
-GATEWAY_IMAGE: Final = "noctaya.invalid/noctaya/noctaya-gateway:0.12.0"
-AGGREGATE_SCALER_IMAGE: Final = "noctaya.invalid/noctaya/noctaya-aggregate-scaler:0.12.0"
-PREWARM_IMAGE: Final = "noctaya.invalid/noctaya/noctaya-prewarm-agent:0.12.0"
+GATEWAY_IMAGE: Final = "noctaya.invalid/noctaya/noctaya-gateway:0.13.0"
+AGGREGATE_SCALER_IMAGE: Final = "noctaya.invalid/noctaya/noctaya-aggregate-scaler:0.13.0"
+PREWARM_IMAGE: Final = "noctaya.invalid/noctaya/noctaya-prewarm-agent:0.13.0"
 ORAS_IMAGE: Final = "ghcr.io/oras-project/oras:v1.3.0"
 
 DEFAULT_NAMESPACE: Final = "noctaya-system"

@@ -11,7 +11,7 @@ from noctaya_kit import Object
 from noctaya_scenarios.manifests import server
 from noctaya_scenarios.scene import Scene
 
-IMAGE: Final = "noctaya.invalid/noctaya/model-hub:0.12.0"
+IMAGE: Final = "noctaya.invalid/noctaya/model-hub:0.13.0"
 HTTP_PORT, CDN_PORT, S3_PORT = 8080, 8081, 8082
 _TLS: Final = httpx.create_ssl_context()
 """Without it, httpx would load the certificates again for each call."""

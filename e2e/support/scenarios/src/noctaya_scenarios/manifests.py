@@ -8,7 +8,7 @@ from typing import Any, Final
 import yaml
 from noctaya_kit import Object
 
-STUB_IMAGE: Final = "noctaya.invalid/noctaya/model-stub:0.12.0"
+STUB_IMAGE: Final = "noctaya.invalid/noctaya/model-stub:0.13.0"
 MISSING_IMAGE: Final = "noctaya.invalid/noctaya/no-such-image:0.0.0"
 ACCELERATOR: Final = "noctaya.io/fake-gpu"
 MORE_THAN_ANY_NODE_HAS: Final = 64
