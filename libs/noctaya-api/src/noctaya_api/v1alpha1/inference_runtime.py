@@ -82,6 +82,7 @@ class SharingMethod(StrEnum):
     HAMI = "HAMi"
     VOLCANO = "Volcano"
     DRA = "DRA"
+    EXTENDED_RESOURCE = "ExtendedResource"
 
 
 class Sharing(KubeModel):
