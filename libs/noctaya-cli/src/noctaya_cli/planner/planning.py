@@ -23,7 +23,6 @@ from noctaya_cli.planner.downloads import cache_size, with_cluster_download
 from noctaya_cli.planner.engines import placed_engine
 from noctaya_cli.planner.families import choose_families
 from noctaya_cli.planner.manifests import (
-    least_memory,
     runtime_manifest_for,
     service_manifest,
     with_former_engine,
@@ -42,6 +41,7 @@ from noctaya_cli.planner.placement import Placement, beside_sleepers
 from noctaya_cli.planner.read_ahead import read_ahead_fields
 from noctaya_cli.planner.readings import best_reading, within_stated_memory
 from noctaya_cli.planner.replicas import NO_ROOM, cluster_minimum_warnings, machine_warnings, replica_notes
+from noctaya_cli.planner.requests import least_memory
 from noctaya_cli.planner.schedulers import check_scheduler
 from noctaya_cli.planner.sizing import Placements, as_stored, size_models, stand_in
 from noctaya_cli.planner.spare import with_spare_memory

@@ -19,8 +19,8 @@ from noctaya_cli.fit.conversations import added_size, shortage, with_room
 from noctaya_cli.fit.estimate import HOST_SHARE
 from noctaya_cli.fit.fitting import Fit, spare_ram
 from noctaya_cli.fit.size import Capacity, Demand, Memory, Size
-from noctaya_cli.planner.manifests import held_on_host
 from noctaya_cli.planner.placement import Placement, has_standby
+from noctaya_cli.planner.requests import held_on_host
 from noctaya_cli.planner.sizing import Placements, demand_of
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Target
