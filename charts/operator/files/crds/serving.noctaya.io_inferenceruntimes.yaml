@@ -117,11 +117,14 @@ spec:
                         type: integer
                       method:
                         description: 'How a Pod requests a service''s resources.fraction: from HAMi, from
-                          Volcano''s vGPU, or with DRA as consumable capacity of deviceClassName.'
+                          Volcano''s vGPU, with DRA as consumable capacity of deviceClassName, or with
+                          ExtendedResource as the node''s resource noctaya.io/gpu-memory, beside one share
+                          of resourceName.'
                         enum:
                         - HAMi
                         - Volcano
                         - DRA
+                        - ExtendedResource
                         type: string
                       supported:
                         description: For information only.
@@ -129,7 +132,7 @@ spec:
                       timeSliced:
                         description: Whether the device is time-sliced. The scheduler then doesn't count
                           its memory, so a rollout stops the old replica first. Defaults to true if resourceName
-                          ends in .shared.
+                          ends in .shared, unless the method is ExtendedResource.
                         type: boolean
                     type: object
                   tolerations:
@@ -160,7 +163,7 @@ spec:
                 x-kubernetes-validations:
                 - message: set either resourceName or deviceClassName
                   rule: '!has(self.resourceName) || !has(self.deviceClassName)'
-                - message: sharing.method DRA needs deviceClassName; HAMi and Volcano need resourceName
+                - message: sharing.method DRA needs deviceClassName; the other methods need resourceName
                   rule: '!has(self.sharing) || !has(self.sharing.method) || (self.sharing.method == ''DRA'')
                     == has(self.deviceClassName)'
                 - message: sharing.timeSliced can't be true with sharing.method or deviceClassName
@@ -822,7 +825,10 @@ spec:
               rule: self.vendor != 'cpu' || !has(self.accelerator.deviceClassName)
             - message: accelerator.sharing.method HAMi and Volcano need the vendor nvidia
               rule: self.vendor == 'nvidia' || !has(self.accelerator.sharing) || !has(self.accelerator.sharing.method)
-                || self.accelerator.sharing.method == 'DRA'
+                || !(self.accelerator.sharing.method in ['HAMi', 'Volcano'])
+            - message: accelerator.sharing.method ExtendedResource can't be set with the vendor cpu
+              rule: self.vendor != 'cpu' || !has(self.accelerator.sharing) || !has(self.accelerator.sharing.method)
+                || self.accelerator.sharing.method != 'ExtendedResource'
             - message: accelerator.sharing.method Volcano and the resourceName volcano.sh/vgpu-number
                 go together
               rule: '!has(self.accelerator.sharing) || !has(self.accelerator.sharing.method) || !has(self.accelerator.resourceName)

@@ -576,7 +576,8 @@ spec:
                   fraction:
                     description: The part of a device that a replica takes, so that models can share the
                       device. If absent, a replica takes whole devices. In a cluster, the runtime needs
-                      accelerator.sharing or the vendor cpu.
+                      accelerator.sharing or the vendor cpu. The sharing method ExtendedResource requires
+                      a fraction.
                     properties:
                       cores:
                         description: Percent of each accelerator's compute, 1 to 100; only with HAMi or

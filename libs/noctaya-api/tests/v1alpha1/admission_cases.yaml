@@ -263,6 +263,13 @@ InferenceRuntime:
   - {name: shared by DRA, set: {spec.accelerator: {deviceClassName: gpu.nvidia.com, sharing: {method: DRA}}}, accepted: true}
   - {name: shared by HAMi, set: {spec.accelerator: {resourceName: nvidia.com/gpu, sharing: {method: HAMi, timeSliced: false}}}, accepted: true}
   - {name: shared by Volcano, set: {spec.accelerator: {resourceName: volcano.sh/vgpu-number, sharing: {method: Volcano}}}, accepted: true}
+  - {name: a shared card, set: {spec.accelerator: {resourceName: nvidia.com/gpu.shared, sharing: {method: ExtendedResource}}}, accepted: true}
+  - {name: a shared card of vendor intel, set: {spec.vendor: intel, spec.accelerator: {resourceName: gpu.intel.com/i915, sharing: {method: ExtendedResource}}}, accepted: true}
+  - {name: a shared card of vendor cpu, set: {spec.vendor: cpu, spec.accelerator: {sharing: {method: ExtendedResource}}}, accepted: false, at: spec}
+  - {name: a shared card without a resource, set: {spec.accelerator: {sharing: {method: ExtendedResource}}}, accepted: false, at: spec}
+  - {name: a shared card with a device class, set: {spec.accelerator: {deviceClassName: gpu.nvidia.com, sharing: {method: ExtendedResource}}}, accepted: false, at: spec.accelerator}
+  - {name: a shared card that is called uncounted, set: {spec.accelerator: {resourceName: nvidia.com/gpu, sharing: {method: ExtendedResource, timeSliced: true}}}, accepted: false, at: spec.accelerator}
+  - {name: a shared card with vGPUs, set: {spec.accelerator: {resourceName: volcano.sh/vgpu-number, sharing: {method: ExtendedResource}}}, accepted: false, at: spec}
   - {name: vGPUs without a method, set: {spec.accelerator: {resourceName: volcano.sh/vgpu-number, sharing: {supported: true}}}, accepted: true}
   - {name: the memory of a time-sliced device, set: {spec.accelerator: {resourceName: nvidia.com/gpu, sharing: {timeSliced: true, deviceMemory: 24Gi}}}, accepted: true}
   - {name: a resource as device class, set: {spec.accelerator: {deviceClassName: nvidia.com/gpu}}, accepted: false, at: spec.accelerator.deviceClassName}

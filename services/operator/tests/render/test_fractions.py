@@ -17,6 +17,10 @@ HAMI = runtime(container=VLLM, accelerator={"sharing": {"method": "HAMi"}})
 VOLCANO = runtime(accelerator={"resourceName": "volcano.sh/vgpu-number", "sharing": {"method": "Volcano"}})
 DRA = runtime(container=VLLM, accelerator=CLASS | {"sharing": {"method": "DRA"}})
 SLICED = runtime(container=VLLM, accelerator={"sharing": {"timeSliced": True}})
+CARD = runtime(
+    container=VLLM,
+    accelerator={"resourceName": "nvidia.com/gpu.shared", "sharing": {"method": "ExtendedResource"}},
+)
 CPU = runtime(container=VLLM, vendor="cpu")
 SIZE: Object = {"fraction": {"memory": "6Gi"}}
 CORES: Object = {"accelerators": 2, "fraction": {"memory": "1G", "cores": 30}}
@@ -38,6 +42,12 @@ def with_limit(name: str) -> Object:
             {"volcano.sh/vgpu-number": "2", "volcano.sh/vgpu-memory": "954", "volcano.sh/vgpu-cores": "30"},
         ),
         (SLICED, SIZE, {"nvidia.com/gpu": "1"}),
+        (CARD, SIZE, {"nvidia.com/gpu.shared": "1", "noctaya.io/gpu-memory": "6Gi"}),
+        (
+            CARD,
+            {"fraction": {"memory": "1G"}},
+            {"nvidia.com/gpu.shared": "1", "noctaya.io/gpu-memory": "954Mi"},
+        ),
     ],
 )
 def test_limits_and_scheduler(on: InferenceRuntime, resources: Object, limits: Object) -> None:
@@ -70,6 +80,17 @@ def test_on_cpus_a_fraction_is_the_memory_request() -> None:
         (HAMI, {"resources": {"fraction": {"memory": "4Pi"}}}, "more than 1Pi"),
         (HAMI, {"resources": SIZE, "podTemplate": with_limit("nvidia.com/gpumem")}, "use resources.fraction"),
         (DRA, {"podTemplate": {"spec": {"resourceClaims": [{"name": "accelerator"}]}}}, "operator's claim"),
+        (CARD, {}, "fraction: is required"),
+        (CARD, {"resources": SIZE | {"accelerators": 0}}, "exactly one share"),
+        (CARD, {"resources": SIZE | {"accelerators": 2}}, "exactly one share"),
+        (CARD, {"resources": {"fraction": {"memory": 20000}}}, "a number without a unit is bytes"),
+        (CARD, {"resources": {"fraction": {"memory": "1Gi", "cores": 30}}}, "only HAMi and Volcano"),
+        (CARD, standby_spec(resources=SIZE), "keepWarm"),
+        (
+            CARD,
+            {"resources": SIZE, "podTemplate": with_limit("noctaya.io/gpu-memory")},
+            "use resources.fraction",
+        ),
         (CPU, {"resources": SIZE | {"memory": "4Gi"}}, "more than resources.memory"),
     ],
 )
@@ -107,3 +128,4 @@ def test_without_standby_nothing_keeps_the_sum_on_a_time_sliced_device() -> None
     assert "nothing keeps the sum" in next(sharing_warnings(service(resources=SIZE), SLICED))
     assert not list(sharing_warnings(service(**standby_spec(resources=SIZE)), SLICED))
     assert not list(sharing_warnings(service(resources=SIZE), HAMI))
+    assert not list(sharing_warnings(service(resources=SIZE), CARD))

@@ -92,13 +92,14 @@ class Sharing(KubeModel):
     method: SharingMethod | None = Field(
         default=None,
         description="How a Pod requests a service's resources.fraction: from HAMi, from Volcano's vGPU, "
-        "or with DRA as consumable capacity of deviceClassName.",
+        "with DRA as consumable capacity of deviceClassName, or with ExtendedResource as the node's "
+        "resource noctaya.io/gpu-memory, beside one share of resourceName.",
     )
     time_sliced: Bool | None = Field(
         default=None,
         description="Whether the device is time-sliced. The scheduler then doesn't count its memory, so a "
         "rollout stops the old replica first. Defaults to true if resourceName ends in "
-        ".shared.",
+        ".shared, unless the method is ExtendedResource.",
     )
     device_memory: Quantity | None = Field(
         default=None,
@@ -140,7 +141,7 @@ class Accelerator(KubeModel):
                 device.method is None
                 or (device.method is SharingMethod.DRA) == bool(device.device_class_name)
             ),
-            message="sharing.method DRA needs deviceClassName; HAMi and Volcano need resourceName",
+            message="sharing.method DRA needs deviceClassName; the other methods need resourceName",
         ),
         Rule(
             cel="!has(self.sharing) || !has(self.sharing.timeSliced) || !self.sharing.timeSliced || "
@@ -220,7 +221,10 @@ class Accelerator(KubeModel):
     def time_sliced(self) -> bool:
         """Whether several Pods get one device, unknown to the scheduler."""
         declared = self.sharing.time_sliced if self.sharing else None
-        return (self.resource_name or "").endswith(".shared") if declared is None else declared
+        if declared is not None:
+            return declared
+        is_counted = self.method is SharingMethod.EXTENDED_RESOURCE
+        return (self.resource_name or "").endswith(".shared") and not is_counted
 
 
 class Health(KubeModel):
@@ -296,11 +300,22 @@ class InferenceRuntimeSpec(KubeModel):
         ),
         Rule(
             cel="self.vendor == 'nvidia' || !has(self.accelerator.sharing) || "
-            "!has(self.accelerator.sharing.method) || self.accelerator.sharing.method == 'DRA'",
+            "!has(self.accelerator.sharing.method) || "
+            "!(self.accelerator.sharing.method in ['HAMi', 'Volcano'])",
             holds=lambda spec: (
-                spec.vendor is Vendor.NVIDIA or spec.accelerator.method in {None, SharingMethod.DRA}
+                spec.vendor is Vendor.NVIDIA
+                or spec.accelerator.method not in {SharingMethod.HAMI, SharingMethod.VOLCANO}
             ),
             message="accelerator.sharing.method HAMi and Volcano need the vendor nvidia",
+        ),
+        Rule(
+            cel="self.vendor != 'cpu' || !has(self.accelerator.sharing) || "
+            "!has(self.accelerator.sharing.method) || self.accelerator.sharing.method != 'ExtendedResource'",
+            holds=lambda spec: (
+                spec.vendor is not Vendor.CPU
+                or spec.accelerator.method is not SharingMethod.EXTENDED_RESOURCE
+            ),
+            message="accelerator.sharing.method ExtendedResource can't be set with the vendor cpu",
         ),
         Rule(
             cel="!has(self.accelerator.sharing) || !has(self.accelerator.sharing.method) || "

@@ -116,7 +116,7 @@ class Resources(KubeModel):
         default=None,
         description="The part of a device that a replica takes, so that models can share the device. If "
         "absent, a replica takes whole devices. In a cluster, the runtime needs "
-        "accelerator.sharing or the vendor cpu.",
+        "accelerator.sharing or the vendor cpu. The sharing method ExtendedResource requires a fraction.",
     )
     cpu: Quantity | None = Field(default=None, description="CPU request per replica.")
     cpu_limit: Quantity | None = Field(

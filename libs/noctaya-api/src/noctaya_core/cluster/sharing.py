@@ -10,7 +10,7 @@ from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_api.v1alpha1.vendor import Vendor
 
-from noctaya_core.cluster.cards import PLUGIN_BY_METHOD
+from noctaya_core.cluster.cards import GPU_MEMORY, PLUGIN_BY_METHOD
 
 CLAIM_NAME: Final = "accelerator"
 """Of the claim in an engine's Pod, and of the claim's request."""
@@ -19,6 +19,7 @@ _MIB: Final = 1 << 20
 _MAX_MEMORY: Final = 1 << 50
 """HAMi and Volcano keep MiB in 32 bits."""
 _FRACTION: Final = ("spec", "resources", "fraction")
+_ACCELERATORS: Final = ("spec", "resources", "accelerators")
 
 
 def fraction_bytes(service: LLMService) -> int:
@@ -34,9 +35,12 @@ def memory_unit(runtime: InferenceRuntime) -> int:
 
 
 def fraction_limits(service: LLMService, runtime: InferenceRuntime) -> dict[str, str]:
-    """The container's limits that ask HAMi or Volcano for the fraction: memory and percent of each GPU."""
-    fraction = service.spec.resources.fraction
-    plugin = PLUGIN_BY_METHOD.get(runtime.spec.accelerator.method)
+    """The container's limits that ask for the fraction: memory and, of HAMi or Volcano, a percentage."""
+    fraction, method = service.spec.resources.fraction, runtime.spec.accelerator.method
+    if method is SharingMethod.EXTENDED_RESOURCE:
+        size = fraction_bytes(service)
+        return {GPU_MEMORY: canonical_quantity(f"{size // _MIB}Mi")} if size else {}
+    plugin = PLUGIN_BY_METHOD.get(method)
     if fraction is None or plugin is None:
         return {}
     units = math.ceil(fraction_bytes(service) / memory_unit(runtime))
@@ -55,6 +59,8 @@ def fraction_problems(service: LLMService) -> Iterator[tuple[Path, str]]:
         )
     elif not _MIB <= fraction.memory.amount <= _MAX_MEMORY:
         fault = "less than 1Mi" if fraction.memory.amount < _MIB else "more than 1Pi"
+        if str(fraction.memory).isdecimal():
+            fault += ", because a number without a unit is bytes"
         yield (*_FRACTION, "memory"), f"{fraction.memory} is {fault}; write a size such as 8Gi"
     if fraction.cores is not None and not 1 <= fraction.cores <= 100:
         yield (*_FRACTION, "cores"), "is a percentage of the accelerator; write 1 to 100, or remove it"
@@ -64,7 +70,9 @@ def sharing_problems(service: LLMService, runtime: InferenceRuntime) -> Iterator
     """The service's resources that a cluster can't give it on this runtime, each with the remedy."""
     resources, device = service.spec.resources, runtime.spec.accelerator
     if device.device_class_name and resources.accelerators > _MAX_CLAIMED_DEVICES:
-        yield ("spec", "resources", "accelerators"), f"a claim holds at most {_MAX_CLAIMED_DEVICES} devices"
+        yield _ACCELERATORS, f"a claim holds at most {_MAX_CLAIMED_DEVICES} devices"
+    if device.method is SharingMethod.EXTENDED_RESOURCE:
+        yield from _shared_card_problems(service, runtime)
     if resources.fraction is None:
         return
     yield from fraction_problems(service)
@@ -74,20 +82,36 @@ def sharing_problems(service: LLMService, runtime: InferenceRuntime) -> Iterator
         size, limit = resources.fraction.memory, resources.memory
         if size is not None and limit is not None and size.amount > limit.amount:
             yield (*_FRACTION, "memory"), f"{size} is more than resources.memory ({limit}); raise that"
-    elif not resources.accelerators:
+    elif not resources.accelerators and device.method is not SharingMethod.EXTENDED_RESOURCE:
         # With standby the Pod template names a shared claim, and the supervisors keep the sizes.
         if service.spec.scaling.standby is None or device.method in PLUGIN_BY_METHOD:
             yield _FRACTION, "is a part of each accelerator, and resources.accelerators is 0; set that to 1"
     elif device.method is None and not device.time_sliced:
-        ways = "method to HAMi or Volcano, or accelerator.sharing.timeSliced"
+        ways = "method to HAMi, Volcano or ExtendedResource, or accelerator.sharing.timeSliced"
         if device.device_class_name:
             ways = "method to DRA"
         elif runtime.spec.vendor is not Vendor.NVIDIA:
-            ways = "timeSliced"
+            ways = "method to ExtendedResource, or accelerator.sharing.timeSliced"
         yield (
             _FRACTION,
             f"InferenceRuntime {runtime.name} does not share its accelerator; remove the fraction, or, if "
             f"the cluster shares it, set the runtime's accelerator.sharing.{ways}",
+        )
+
+
+def _shared_card_problems(service: LLMService, runtime: InferenceRuntime) -> Iterator[tuple[Path, str]]:
+    resources = service.spec.resources
+    if resources.fraction is None:
+        yield (
+            _FRACTION,
+            f"is required, because InferenceRuntime {runtime.name} shares a card by {GPU_MEMORY}; "
+            "set it to what the model takes, such as {memory: 8Gi}",
+        )
+    if resources.accelerators != 1:
+        yield (
+            _ACCELERATORS,
+            f"is {resources.accelerators}, but a replica on InferenceRuntime {runtime.name} takes exactly "
+            "one share of one card; set it to 1",
         )
 
 
@@ -105,7 +129,8 @@ def sharing_warnings(service: LLMService, runtime: InferenceRuntime) -> Iterator
     elif device.time_sliced:
         yield (
             "on a time-sliced device nothing keeps the sum of the fractions within its memory; "
-            "set scaling.standby, or see that all of its models fit together"
+            "use the sharing method ExtendedResource, set scaling.standby, or see that all of its models "
+            "fit together"
         )
     elif device.method is SharingMethod.DRA and resources.accelerators > 1:
         yield (
