@@ -8,7 +8,8 @@ from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.nodes.offers import read_nodes
-from noctaya_cli.planner.engines import find_engines, taint_advice
+from noctaya_cli.planner.access import taint_advice
+from noctaya_cli.planner.engines import find_engines
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Target, image_engine
 from noctaya_core.engine.description import Device

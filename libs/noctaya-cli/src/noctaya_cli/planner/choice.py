@@ -20,14 +20,13 @@ from noctaya_cli.models.on_disk.ollama_links import parse_lines
 from noctaya_cli.models.settings.selector import selector_text
 from noctaya_cli.nodes.autoscaling import NODE_POOL
 from noctaya_cli.nodes.offers import Pool, vendor_of
+from noctaya_cli.planner.access import reserving_taints, taint_advice
 from noctaya_cli.planner.arguments import check_arguments, divide_arguments
 from noctaya_cli.planner.engines import (
     find_engines,
     installed_engine,
     nodes_left,
-    reserving_taints,
     suits_options,
-    taint_advice,
 )
 from noctaya_cli.planner.families import either
 from noctaya_cli.planner.gpu_lists import (

@@ -1,9 +1,8 @@
-"""The engines that could serve a model, existing or new, and what their Pods need to reach accelerators."""
+"""The engines that could serve a model: the runtimes that exist, and those that could be made."""
 
-import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ConditionStatus
@@ -18,12 +17,20 @@ from noctaya_core.standby.plan import memory_flag
 from noctaya_cli.errors import OptionError
 from noctaya_cli.machine.builds import build_problems, usable_cards
 from noctaya_cli.manifests.runtimes import health_of, installed_runtime, runtime_manifest
-from noctaya_cli.models.settings.selector import Selector, lists_in, parse_toleration, values_of
+from noctaya_cli.models.settings.selector import Selector, lists_in, values_of
 from noctaya_cli.nodes.autoscaling import late_labels
 from noctaya_cli.nodes.labels import NVIDIA_GPU
 from noctaya_cli.nodes.node_pools import described_node
-from noctaya_cli.nodes.offers import HOSTNAME, VOLCANO_GPU, Accelerator, Pool, tolerates, vendor_of
+from noctaya_cli.nodes.offers import VOLCANO_GPU, Accelerator, Pool, tolerates, vendor_of
 from noctaya_cli.planner.absent import with_absent_nodes
+from noctaya_cli.planner.access import (
+    access_notes,
+    asked_tolerations,
+    class_of,
+    reserving_taints,
+    runtime_class,
+    tolerations,
+)
 from noctaya_cli.planner.arguments import without
 from noctaya_cli.planner.ascend import ascend_arguments, check_image, suits_hardware
 from noctaya_cli.planner.drivers import library_variables
@@ -40,7 +47,7 @@ from noctaya_cli.planner.namespace_rules import admitted_engines
 from noctaya_cli.planner.rented import blocking_labels
 from noctaya_cli.planner.schedulers import asked_scheduler, has_scheduler
 from noctaya_cli.planner.spec import NO_RUNTIME_CLASS, ModelSpec, short_digest
-from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine, value_at
+from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine
 from noctaya_cli.shipped import shipped
 from noctaya_cli.text.notes import note, warning
 
@@ -50,14 +57,6 @@ SELECTOR_LABEL: Final = f"{names.GROUP}/deployed-selector"
 """On a runtime for the nodes that a user named: their labels' digest, so that no other model lands there."""
 SCHEDULER_LABEL: Final = f"{names.GROUP}/deployed-scheduler"
 """On a runtime for a scheduler or queue that a user named: their digest, so that no other model joins it."""
-NVIDIA_CLASS: Final = "nvidia"
-_GPU_TAINT: Final = re.compile(r"(nvidia|amd)\.com/.*|sku=gpu")
-"""Taints that only keep Pods without accelerators away. Others reserve a node for a purpose."""
-_AKS_LABEL: Final = "kubernetes.azure.com/cluster"
-_AKS_TAINT: Final = {"key": "sku", "value": "gpu"}
-"""What Azure's guide puts on a GPU pool."""
-_STATE_TAINT: Final = re.compile(r"node\.(cloudprovider\.)?kubernetes\.io/.*|ToBeDeleted.*|karpenter\.sh/.*")
-"""Taints of a node that is starting, failing or leaving, which no Pod should tolerate."""
 
 
 def installed_engine(family: Family, build: Build, pool: Pool, environment: Collection[str]) -> Engine:
@@ -432,51 +431,14 @@ def _accelerator_spec(accelerator: Accelerator) -> Object:
     return {name: value for name, value in fields.items() if value}
 
 
-def tolerations(
-    spec: ModelSpec, target: Target, resource: str, nodes: Sequence[Pool]
-) -> list[dict[str, str]]:
-    """Those of a new runtime: for the GPU taints of its nodes, or the usual ones of an empty pool.
-
-    A NodePool's taints are all tolerated, since it has none that mean trouble.
-    """
-    taints = [taint for node in nodes for taint in node.taints]
-    if resource and (target.pools or spec.node_selector) and not nodes:
-        taints = [{"key": resource.removesuffix(".shared")}]
-        taints += [_AKS_TAINT] if any(_AKS_LABEL in node.labels for node in target.pools) else []
-    keys = {str(taint.get("key")) for taint in taints if _GPU_TAINT.fullmatch(_taint_text(taint))}
-    usual = [{"key": key, "operator": "Exists"} for key in sorted(keys)]
-    own = dict.fromkeys(text for node in nodes if node.is_coming for text in reserving_taints(node))
-    for each in (*map(parse_toleration, own), *_asked_tolerations(spec)):
-        if each not in usual:
-            usual.append(each)
-    return usual
-
-
-def reserving_taints(pool: Pool) -> list[str]:
-    """List the taints that reserve a pool for a purpose, as KEY=VALUE."""
-    texts = map(_taint_text, pool.taints)
-    return [text for text in texts if not (_GPU_TAINT.fullmatch(text) or _STATE_TAINT.fullmatch(text))]
-
-
-def runtime_class(spec: ModelSpec, target: Target, resource: str, nodes: Sequence[Pool]) -> str:
-    """That of a new runtime; empty for the nodes' default."""
-    if spec.runtime_class:
-        return "" if spec.runtime_class == NO_RUNTIME_CLASS else spec.runtime_class
-    if not _needs_class(resource, nodes or target.pools):
-        return ""
-    if target.runtime_classes is None:  # k3s makes this class itself
-        return NVIDIA_CLASS if any(node.distribution == "k3s" for node in nodes or target.pools) else ""
-    return NVIDIA_CLASS if NVIDIA_CLASS in target.runtime_classes else ""
-
-
 def meets_options(runtime: InferenceRuntime, spec: ModelSpec) -> bool:
     """Whether a runtime has the nodes, scheduler, tolerations and runtime class that were asked for."""
     own = [each.manifest() for each in runtime.spec.accelerator.tolerations]
     return (
         _has_selector(runtime, spec)
         and has_scheduler(runtime, spec)
-        and spec.runtime_class in {"", _class_of(runtime) or NO_RUNTIME_CLASS}
-        and all(any(tolerates(each, asked) for each in own) for asked in _asked_tolerations(spec))
+        and spec.runtime_class in {"", class_of(runtime) or NO_RUNTIME_CLASS}
+        and all(any(tolerates(each, asked) for each in own) for asked in asked_tolerations(spec))
     )
 
 
@@ -485,94 +447,3 @@ def _has_selector(runtime: InferenceRuntime, spec: ModelSpec) -> bool:
     return all(
         set(values_of(own.get(key, []))) == set(values_of(each)) for key, each in spec.selector.items()
     )
-
-
-def access_notes(engine: Engine, spec: ModelSpec, target: Target) -> Iterator[str]:
-    """Say what may keep an engine's Pods from their accelerators."""
-    runtime, resource, new = engine.runtime, engine.resource, engine.manifest is not None
-    nodes = () if engine.assumed else engine.pools
-    if not resource:
-        yield from taint_advice(spec, target) if spec.accelerators != 0 else ()
-        return
-
-    def remedy(option: str, field: str) -> str:
-        return f"set the runtime's spec.{field}" if spec.runtime else f"give {option}"
-
-    own = runtime.spec.accelerator
-    reserved = sorted({text for node in nodes if node.is_coming for text in reserving_taints(node)})
-    if reserved and not (spec.node_selector or spec.toleration or spec.runtime):
-        yield (
-            f"the model's NodePool is reserved by the taint {', '.join(reserved)}, which its runtime "
-            f"tolerates; to use another pool, give {spec.option('nodeSelector')}"
-        )
-    if new and not spec.node_selector and (host := own.node_selector.get(HOSTNAME)):
-        yield (
-            f"no label marks the nodes with this {resource}, so the new runtime keeps downloads and engines "
-            f"on {host}; to use others, change its spec.accelerator.nodeSelector"
-        )
-    if own.device_class_name and not own.node_labels and len(nodes) < len(target.pools):
-        yield (
-            f"the weights may be downloaded to a node without {resource}; if the model doesn't start, set "
-            f"spec.accelerator.nodeSelector of the runtime {runtime.name}"
-        )
-    if not nodes:
-        yield from (advice := list(taint_advice(spec, target)))
-        if not (advice or spec.toleration):
-            keys = " and ".join(each.key or "any" for each in runtime.spec.accelerator.tolerations)
-            yield (
-                f"the runtime {runtime.name} tolerates {f'the taint {keys}' if keys else 'no taint'}; if the "
-                f"GPU nodes have another, {remedy('--toleration KEY=VALUE', 'accelerator.tolerations')}"
-            )
-    if spec.runtime_class or not (needy := _needs_class(resource, nodes or target.pools)):
-        return
-    if not _class_of(runtime):
-        missing = target.runtime_classes is not None and NVIDIA_CLASS not in target.runtime_classes
-        yield (
-            f"the runtime {runtime.name} names no runtime class, and on {needy} an engine then sees no GPU "
-            "unless NVIDIA's container runtime is the default; if it isn't, "
-            f"{f'create the RuntimeClass {NVIDIA_CLASS} and ' if missing else ''}"
-            f"{remedy(f'--runtime-class {NVIDIA_CLASS}', 'podTemplate.spec.runtimeClassName')}"
-        )
-    elif new:
-        yield (
-            f"on {needy} the new runtime gets the runtime class {NVIDIA_CLASS}; if the operator has "
-            f"podTemplates.allow=none, give --runtime-class {NO_RUNTIME_CLASS}"
-        )
-        if not runtime.spec.accelerator.node_labels and len(nodes) < len(target.pools):
-            yield (
-                "the download has that class too, and no label keeps it on a GPU node; if it doesn't start, "
-                "set the runtime's spec.accelerator.nodeSelector"
-            )
-
-
-def taint_advice(spec: ModelSpec, target: Target) -> Iterator[str]:
-    """The options that would open the first node whose accelerators are reserved by a taint."""
-    for node in (each for each in target.pools if each.matches(spec.selector)):
-        resource = next(filter(vendor_of, node.accelerators), "")
-        keys = node.untolerated(tolerations(spec, target, resource, [node]))
-        if resource and keys and not spec.runtime and not any(map(_STATE_TAINT.fullmatch, keys)):
-            taints = dict.fromkeys(_taint_text(taint) for taint in node.taints if taint.get("key") in keys)
-            options = " ".join(f"--toleration {taint}" for taint in taints)
-            yield f"a taint reserves the {resource} of node {node.name}; to use it, give {options}"
-            return
-
-
-def _needs_class(resource: str, nodes: Sequence[Pool]) -> str:
-    """The distribution of nodes whose default container runtime gives no access to NVIDIA's GPUs."""
-    # The devices of a DeviceClass, whose name has no slash, reach any container runtime through CDI.
-    if vendor_of(resource) is not Vendor.NVIDIA or "/" not in resource:
-        return ""
-    return next((node.distribution for node in nodes if node.needs_nvidia_class), "")
-
-
-def _class_of(runtime: InferenceRuntime) -> str:
-    template = runtime.spec.model_dump(mode="json", by_alias=True).get("podTemplate") or {}
-    return value_at(template, "spec.runtimeClassName", "")
-
-
-def _asked_tolerations(spec: ModelSpec) -> list[dict[str, str]]:
-    return [parse_toleration(text) for text in spec.toleration.split(",") if text]
-
-
-def _taint_text(taint: Mapping[str, Any]) -> str:
-    return f"{taint.get('key')}={taint['value']}" if taint.get("value") else str(taint.get("key"))
