@@ -1460,9 +1460,9 @@ spec:
                     type: string
                   cause:
                     description: One of NodeComing, AwaitingAdmission, NodeLimitReached, NodeLaunchFailed,
-                      NoMatchingPool, AcceleratorsInUse, TooLarge, DevicePluginDown, RejectedByKubelet,
-                      ResourceQuota, QueueInUse, QueueUnusable, SchedulerSilent, Unschedulable. Later
-                      releases may add causes.
+                      NoMatchingPool, AcceleratorsInUse, TooLarge, DevicePluginDown, GpuMemoryUndeclared,
+                      RejectedByKubelet, ResourceQuota, QueueInUse, QueueUnusable, SchedulerSilent, Unschedulable.
+                      Later releases may add causes.
                     type: string
                   download:
                     description: True if the Pod downloads the weights, and does not run the engine.

@@ -198,6 +198,7 @@ class WaitCause(StrEnum):
     ACCELERATORS_IN_USE = "AcceleratorsInUse"
     TOO_LARGE = "TooLarge"
     DEVICE_PLUGIN_DOWN = "DevicePluginDown"
+    GPU_MEMORY_UNDECLARED = "GpuMemoryUndeclared"
     REJECTED_BY_KUBELET = "RejectedByKubelet"
     RESOURCE_QUOTA = "ResourceQuota"
     QUEUE_IN_USE = "QueueInUse"

@@ -88,6 +88,9 @@ class World(WiredCluster):
     def add_node(self, node: Node) -> None:
         self.kubernetes.nodes.add(node)
 
+    def declare_gpu_memory(self, node: str, size: str | None) -> None:
+        self.kubernetes.nodes.declare_gpu_memory(self.state.nodes[node], size)
+
     def cordon(self, node: str) -> None:
         self.kubernetes.nodes.set_cordon(self.state.nodes[node], cordoned=True)
 

@@ -79,6 +79,12 @@ VOLCANO: Final = Plugin(
 PLUGIN_BY_METHOD: Final = {plugin.method: plugin for plugin in (HAMI, VOLCANO)}
 
 
+def declaring_command(node: str, size: str = "SIZE") -> str:
+    """Write the command by which a node's owner gives models this much of its shared card."""
+    patch = json.dumps({"status": {"capacity": {GPU_MEMORY: size}}})
+    return f"kubectl patch node {node} --subresource=status --type=merge -p '{patch}'"
+
+
 def plugin_of(resource: str) -> Plugin | None:
     """Find the sharing plugin that may be behind a resource. HAMi has names for each Ascend chip."""
     if chip := ASCEND_RESOURCE.fullmatch(resource):

@@ -67,6 +67,9 @@ WAITS: Final[dict[str, Meaning]] = {
         blames_nodes=True,
         has_amounts=True,
     ),
+    WaitCause.GPU_MEMORY_UNDECLARED: Meaning(
+        Outlook.NO_NODE_SUITS, "no suitable node offers the memory of its shared card"
+    ),
     WaitCause.UNSCHEDULABLE: Meaning(
         Outlook.NO_NODE_SUITS, "no node has room for the Pod", blames_nodes=True, has_amounts=True
     ),

@@ -49,8 +49,9 @@ from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.plan.revision import Update
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered
-from noctaya_operator.render.backend import REPLACE, SURGE, can_surge, surges
+from noctaya_operator.render.backend import REPLACE, SURGE, surges
 from noctaya_operator.render.read_ahead import restore_running_reader
+from noctaya_operator.room.shared_card import can_overlap
 
 PLACEMENT_TIMEOUT: Final = timedelta(seconds=20)
 """How long a new Pod may go without room. The scheduler tries again at most 10 s after room became free."""
@@ -98,15 +99,16 @@ def _strategy(facts: Facts, judgment: Judgment) -> Rollout:
     verdict = judgment.verdict
     rollout = _by_room(facts, backend)
     update = facts.update
+    may_overlap = can_overlap(facts.plan, facts.engines, facts.usage.nodes)
     if update is None or not update.runs_successor or not backend.serving or isinstance(verdict, Serving):
-        return replace(rollout, surge=rollout.surge and can_surge(facts.plan))
+        return replace(rollout, surge=rollout.surge and may_overlap)
     is_new = judgment.stamp != facts.live_stamp
     has_begun_to_replace = backend.deployment is not None and not surges(backend.deployment)
     if is_new:
         # A Pod that fits no node can't land on the old replica's shared device either.
-        surge = can_surge(facts.plan) or bool(facts.update_fit.shortage)
+        surge = may_overlap or bool(facts.update_fit.shortage)
     elif has_begun_to_replace:
-        surge = rollout.surge and can_surge(facts.plan)
+        surge = rollout.surge and may_overlap
     else:
         surge = rollout.surge or not _stop_helps(facts, update, verdict)
     return replace(rollout, surge=surge, awaits_answer=judgment.probe.purpose is Mode.PROVE)

@@ -12,17 +12,19 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
+from noctaya_core.cluster.cards import GPU_MEMORY
 from noctaya_core.gateway_environment import document_settings
 
 from noctaya_operator.facts.contenders import may_run
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.kube.objects import Object, labels_of
-from noctaya_operator.kube.pods import is_ready
+from noctaya_operator.kube.pods import devices_of, is_ready, template_of
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, shards
 from noctaya_operator.render.backend import surges
 from noctaya_operator.render.standby import has_standby_label
+from noctaya_operator.room.shared_card import requested_memory
 from noctaya_operator.watched import Watched
 
 RECHECK: Final = 5.0
@@ -65,18 +67,26 @@ def backend_waits(facts: Facts, plan: ServicePlan) -> bool:
 
 
 def without_overlap(rendered: Rendered, facts: Facts) -> Rendered:
-    """Let the backend make its new Pod only when the old one has ended, if standby is being switched.
+    """Let the backend make its new Pod only when the old one has ended, if the way of sharing changes.
 
-    A rolling update does not wait for a terminating Pod, a shared device has room for both, and the engine
-    without a supervisor takes no lock. Outside a switch, `Recreate` would wait for a lost node for good.
+    A rolling update does not wait for a terminating Pod, and a shared device has room for both. An engine
+    without a supervisor takes no lock, and the scheduler doesn't count one that requests no memory of the
+    card. Outside a switch, `Recreate` would wait for a lost node for good.
     """
     if surges(rendered.object):
         return rendered
     present = filter(None, (facts.objects.get(rendered.ref), *_pods(facts, names.LABEL_RUNTIME)))
-    if all(has_standby_label(each) == has_standby_label(rendered.object) for each in present):
+    if all(_way_of_sharing(each) == _way_of_sharing(rendered.object) for each in present):
         return rendered
     spec = rendered.object["spec"] | {"strategy": {"type": "Recreate"}}
     return replace(rendered, object=rendered.object | {"spec": spec})
+
+
+def _way_of_sharing(obj: Object) -> tuple[bool, bool]:
+    """Tell whether a Deployment or a pruned Pod has standby, and whether it requests a card's memory."""
+    template = template_of(obj)
+    is_counted = GPU_MEMORY in devices_of(template["spec"]) if template else bool(requested_memory(obj))
+    return has_standby_label(obj), is_counted
 
 
 def switch_recheck(facts: Facts, plan: ServicePlan) -> float | None:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from noctaya_api import names
+from noctaya_core.cluster.cards import GPU_MEMORY
 
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.kube.objects import Object, annotations_of, key_of, labels_of
@@ -146,10 +147,11 @@ def _engine_pod(plan: ServicePlan) -> Object:
 def engine_needs(plan: ServicePlan) -> Needs:
     """Work out what a replica asks of a node."""
     resources = engine_resources(plan)
-    return Needs(
-        amounts=amounts_of(resources.get("requests", {}) | engine_devices(plan)),
-        limits=amounts_of(resources.get("limits")),
-    )
+    limits = amounts_of(resources.get("limits"))
+    amounts = amounts_of(resources.get("requests", {}) | engine_devices(plan))
+    if GPU_MEMORY in limits:
+        amounts[GPU_MEMORY] = limits[GPU_MEMORY]
+    return Needs(amounts=amounts, limits=limits)
 
 
 def engine_resources(plan: ServicePlan) -> Object:

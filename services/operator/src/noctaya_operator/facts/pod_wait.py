@@ -14,6 +14,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, WaitCause
 from noctaya_api.v1alpha1.llmservice_status import PodWait
+from noctaya_core.cluster.cards import declaring_command
 from noctaya_core.cluster.waits import WAITS, Outlook
 from noctaya_service.text.log_text import safe_line
 
@@ -46,6 +47,7 @@ from noctaya_operator.room.claims import awaits_claim
 from noctaya_operator.room.placement import can_run, required_values
 from noctaya_operator.room.pods import describe
 from noctaya_operator.room.requests import KUEUE_QUEUE, accelerators_of, gates_of, reported_short
+from noctaya_operator.room.shared_card import declared_memory, offers_memory, requested_memory, why_no_memory
 from noctaya_operator.room.shares import most_for_one_pod
 from noctaya_operator.watched import Watched
 
@@ -335,16 +337,20 @@ def of_present_nodes(
     pod: Object, nodes: Sequence[Object], labels: Collection[str], now: datetime, *, shortage: Shortage | None
 ) -> PodWait | None:
     """Explain why the nodes that the cluster has don't take a Pod; None if they don't show why."""
-    if shortage and shortage.cause:
-        return explain(shortage.cause, shortage.text, pod)
     spec, resource = pod["spec"], (accelerators_of(pod) or ("", 0))[0]
-    if not spec.get("requests"):
-        return None  # the cache has not kept what the Pod asks of a node
     suitable = [
         node
         for node in nodes
         if can_run(spec, node) and ("/" not in resource or node["status"]["allocatable"].get(resource))
     ]
+    if undeclared := _undeclared_wait(pod, suitable, shortage):
+        return undeclared
+    if shortage and shortage.cause:
+        return explain(shortage.cause, shortage.text, pod)
+    if not spec.get("requests"):
+        return None  # the cache has not kept what the Pod asks of a node
+    if requested_memory(pod):
+        suitable = list(filter(offers_memory, suitable))
     shortages = [_shortage(spec, node) for node in suitable]
     if not all(shortages):
         in_use = "/" in resource and reported_short(pod)
@@ -353,6 +359,20 @@ def of_present_nodes(
     if broken := sorted(key_of(node).name for node in _without_plugin(spec, old, labels)):
         return explain(WaitCause.DEVICE_PLUGIN_DOWN, f"node {broken[0]} has no allocatable {resource}", pod)
     return explain(WaitCause.TOO_LARGE, max(filter(None, shortages))[1], pod) if suitable else None
+
+
+def _undeclared_wait(pod: Object, suitable: Sequence[Object], shortage: Shortage | None) -> PodWait | None:
+    """Name the node whose missing memory keeps a Pod of a shared card waiting; None if there is none."""
+    lacking = [node for node in suitable if not offers_memory(node)]
+    if not requested_memory(pod) or not lacking:
+        return None
+    # Only turns know that the cache keeps the Pod from the other nodes.
+    is_confirmed = shortage is not None and shortage.cause is WaitCause.GPU_MEMORY_UNDECLARED
+    if len(lacking) < len(suitable) and not is_confirmed:
+        return None
+    node = min(lacking, key=lambda node: (declared_memory(node) is None, key_of(node).name))
+    advice = f"declare it, with a SIZE such as 20Gi: {declaring_command(key_of(node).name)}"
+    return explain(WaitCause.GPU_MEMORY_UNDECLARED, why_no_memory(node), pod, advice=advice)
 
 
 def _is_old(node: Object, now: datetime) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -15,13 +15,14 @@ from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.kube.objects import Object, annotations_of, deleting, key_of
 from noctaya_operator.kube.pods import active, is_ready, node_of, template_of
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.backend import can_surge, render_backend, surges
+from noctaya_operator.render.backend import render_backend, surges
 from noctaya_operator.render.order import customized
 from noctaya_operator.room.accounts import ClusterRoom, pod_of_template
 from noctaya_operator.room.placement import can_run
 from noctaya_operator.room.pods import placement_of
 from noctaya_operator.room.quotas import REFUSED_BY
 from noctaya_operator.room.requests import KUEUE_GATE, gates_of, main_resource
+from noctaya_operator.room.shared_card import can_overlap
 
 _AMOUNTS: Final = ("requests", "limits")
 _ALSO_PLACING: Final = ("nodeName", "runtimeClassName", "topologySpreadConstraints")
@@ -49,10 +50,12 @@ def waiting_successor(service: ServiceObjects) -> Object | None:
     return None if node_of(pods) else min(pods, key=key_of)
 
 
-def planned_successor(service: ServiceObjects) -> Object | None:
+def planned_successor(service: ServiceObjects, nodes: Mapping[str, Object]) -> Object | None:
     """Make a stand-in for a Pod that would be created only after a working replica has stopped."""
     update = service.update
-    if update is None or service.live_stamp == update.status.revision or can_surge(service.plan):
+    if update is None or service.live_stamp == update.status.revision:
+        return None
+    if can_overlap(service.plan, service.engines, nodes):
         return None
     working = next(filter(is_ready, service.engines), None)
     return stand_in(service.plan, working) if working else None

@@ -16,6 +16,7 @@ from noctaya_service.usage.traffic import TrafficReading, is_inherited, unrecord
 from noctaya_operator.kube.objects import Object, annotations_of, key_of
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.render.standby import has_standby_label
+from noctaya_operator.room.shared_card import requested_memory
 from noctaya_operator.room.shares import shares_of
 from noctaya_operator.watched import engines
 
@@ -115,7 +116,8 @@ def sharing_group(pod: Object) -> str:
         return ""
     spec = pod["spec"]
     if resource := next(iter(spec.get("devices") or ()), ""):
-        shared = resource.endswith(SHARED_SUFFIX) or has_standby_label(pod) or shares_of(annotations_of(pod))
+        has_fraction = shares_of(annotations_of(pod)) or requested_memory(pod)
+        shared = resource.endswith(SHARED_SUFFIX) or has_standby_label(pod) or has_fraction
         return f"{resource} on {node_of([pod])}" if shared else ""
     claim = next(filter(None, (entry.get("resourceClaimName") for entry in resource_claims(pod))), "")
     return claim and f"claim {key_of(pod).namespace}/{claim}"

@@ -18,7 +18,6 @@ from noctaya_core.update.states import Wanted, follow_spec
 from noctaya_operator.cluster.symptoms import pod_symptom
 from noctaya_operator.intent.access import way_back
 from noctaya_operator.intent.jobs import limitation_of, needs_download
-from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.hashes import short_hash
@@ -32,7 +31,8 @@ from noctaya_operator.plan.revision import (
     revision_of,
 )
 from noctaya_operator.plan.service import ServicePlan
-from noctaya_operator.render.backend import can_surge
+from noctaya_operator.render.backend import surges
+from noctaya_operator.room.shared_card import can_overlap
 from noctaya_operator.watched import Watched, engines
 
 
@@ -73,7 +73,7 @@ def choose(
         attempt=attempt_of(service, is_refused=wanted_plan is None),
         limitation=limitation_of(wanted_plan) if wanted_plan else "",
         refusal=Failure(planned.reason, planned.message) if isinstance(planned, PlanError) else None,
-        may_retry=stored is not None and _is_retry_harmless(stored, wanted_plan, watched.pods),
+        may_retry=stored is not None and _is_retry_harmless(stored, wanted_plan, watched),
     )
     if stored is not None and good is None:
         if stored.last_good is not None:
@@ -215,13 +215,16 @@ def _selected(service: LLMService, runtimes: Sequence[InferenceRuntime]) -> Infe
         return None
 
 
-def _is_retry_harmless(stored: UpdateStatus, plan: ServicePlan | None, pods: Sequence[Object]) -> bool:
+def _is_retry_harmless(stored: UpdateStatus, plan: ServicePlan | None, watched: Watched) -> bool:
     """Tell whether another try would stop neither a serving replica nor the start of the first one."""
     if stored.retry_at is None or plan is None:
         return False
     if stored.reason == StepReason.PREWARM_FAILED:
         return True  # only the download is repeated
-    sound = [pod for pod in engines(pods) if active(pod) and not pod_symptom(pod).hard]
+    sound = [pod for pod in engines(watched.pods) if active(pod) and not pod_symptom(pod).hard]
     if not sound:
         return True
-    return any(map(is_ready, sound)) and can_surge(plan) and not stored.retry_when_asleep
+    # No node has been read yet, but on a shared card the Deployment already stops its old replica first.
+    stops_first = watched.deployment is not None and not surges(watched.deployment)
+    can_start_beside = can_overlap(plan, sound, nodes={}) and not stops_first
+    return any(map(is_ready, sound)) and can_start_beside and not stored.retry_when_asleep

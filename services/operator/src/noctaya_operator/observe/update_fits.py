@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from typing import Final
 
@@ -44,8 +44,10 @@ class UpdateFits:
         self._reading = asyncio.Lock()
         self._turns = turns
 
-    async def read(self, service: ServiceObjects, wait: PodWait | None) -> UpdateFit:
-        """Read the fit of a new revision. `wait` says why a Pod has no node."""
+    async def read(
+        self, service: ServiceObjects, wait: PodWait | None, nodes: Mapping[str, Object]
+    ) -> UpdateFit:
+        """Read the fit of a new revision. `wait` says why a Pod has no node; `nodes` have replicas."""
         update = service.update
         if update is None or not update.runs_successor:
             return UpdateFit()
@@ -54,7 +56,7 @@ class UpdateFits:
         waiting = waiting_successor(service)
         # No scheduler looks at a Pod whose claim a quota refuses, so it has no wait.
         if waiting is None or not (wait or awaits_claim(waiting)):
-            waiting = None if is_modest else planned_successor(service)
+            waiting = None if is_modest else planned_successor(service, nodes)
         if waiting is None:
             return UpdateFit(asks_no_more=is_modest)
         former = stand_in(good, waiting) if good else None

@@ -22,6 +22,7 @@ from noctaya_operator.render.standby import has_standby_label
 from noctaya_operator.room.claims import device_class_of
 from noctaya_operator.room.pods import accelerator_limit, amount_of
 from noctaya_operator.room.requests import reported_short
+from noctaya_operator.room.shared_card import declared_memory, requested_memory
 from noctaya_operator.room.shares import cards_of, shares_of
 
 ASSUMED_SHARES: Final = 2
@@ -121,8 +122,9 @@ def _parts(pod: Object, facts: FrontendFacts) -> Iterator[tuple[str | None, floa
             for card in registered_cards(resource, annotations_of(node or {}))
         }
         for share in shares:
-            whole = memory.get(share.gpu)
-            yield share.gpu, min(1.0, share.memory / whole) if whole else 1 / max(ASSUMED_SHARES, neighbours)
+            yield share.gpu, _memory_part(share.memory, memory.get(share.gpu), neighbours)
+    elif requested := requested_memory(pod):
+        yield None, _memory_part(requested, declared_memory(node), neighbours)
     elif device_class_of(pod):
         count, assumed = _assumed_claim(facts)
         claimed: Sequence[tuple[str | None, float | None]] = metered.claimed.get(key_of(pod).name, ())
@@ -132,6 +134,11 @@ def _parts(pod: Object, facts: FrontendFacts) -> Iterator[tuple[str | None, floa
         yield None, _count(devices) * _part(next(iter(devices)), node, sliced=sliced, neighbours=neighbours)
     elif resource_claims(pod):
         yield None, 1 / max(1, neighbours)
+
+
+def _memory_part(taken: int, whole: int | None, neighbours: int) -> float:
+    """The part of a card that an amount of its memory is, or an equal part if the card's size is unknown."""
+    return min(1.0, taken / whole) if whole else 1 / max(ASSUMED_SHARES, neighbours)
 
 
 def _assumed_claim(facts: FrontendFacts) -> tuple[int, float]:

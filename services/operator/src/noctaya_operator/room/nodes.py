@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
 from noctaya_api.conditions import WaitCause
-from noctaya_core.cluster.cards import HAMI, plugin_of
+from noctaya_core.cluster.cards import GPU_MEMORY, HAMI, plugin_of
 from noctaya_core.turns import Option, Place
 
 from noctaya_operator.kube.objects import Key, Object, annotations_of, condition_of, key_of
@@ -17,6 +17,7 @@ from noctaya_operator.room.claims import DevicePools, NoDevicesError
 from noctaya_operator.room.placement import can_run, runs_like, selects_pod
 from noctaya_operator.room.pods import COMPUTE, MEMORY, POD_COUNT, REQUIRED, Amounts, describe, requests_of
 from noctaya_operator.room.requests import Request, amounts_on_node
+from noctaya_operator.room.shared_card import offers_memory
 from noctaya_operator.room.shares import Gpu, Share, choices, gpus_of, shares_of, taken_by
 
 MAX_CACHED_REQUESTS: Final = 4096
@@ -166,9 +167,18 @@ class NodePools:
             return Fit(tuple(options))
         if nodes:
             return self._gpu_shortage(request, nodes)
+        if self._lacks_declaration(request):
+            return Fit((), f"no suitable node offers {GPU_MEMORY}", WaitCause.GPU_MEMORY_UNDECLARED)
         if self.unread and not request.reported:
             shortage = f"nodes can't be read, and the scheduler reports no lack of {request.accelerator}"
         return Fit((), shortage)
+
+    def _lacks_declaration(self, request: Request) -> bool:
+        """Whether a request for a shared card has suitable nodes, but none that offers its memory."""
+        suitable = [self.candidates.nodes[name] for name in self.candidates.of(request)]
+        return (
+            GPU_MEMORY in dict(request.amounts) and bool(suitable) and not any(map(offers_memory, suitable))
+        )
 
     def _large_enough(self, request: Request) -> tuple[Sequence[str], str]:
         """The suitable nodes that have enough of each resource; if there is none, also the reason."""

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.quantity import parse_quantity
+from noctaya_core.cluster.cards import GPU_MEMORY
 from noctaya_core.cluster.queues import VOLCANO
 
 from noctaya_operator.kube.objects import Object, annotations_of, labels_of, metadata_of
@@ -59,7 +60,8 @@ def describe(resource: str, amount: int, *, round_up: bool = False) -> str:
     """An amount as users write it, such as `62.5Gi`, `0.5` or `2`."""
     if resource.endswith(CPU):
         return f"{amount / 1000:g}"
-    if resource.rpartition(".")[2] in {MEMORY, STORAGE} or "hugepages-" in resource:
+    is_bytes = resource.rpartition(".")[2] in {MEMORY, STORAGE} or "hugepages-" in resource
+    if is_bytes or resource.endswith(GPU_MEMORY):
         unit, size = ("Gi", 2**30) if amount >= 2**30 else ("Mi", 2**20)
         tenths = -(-amount * 10 // size) if round_up else amount * 10 // size
         return f"{tenths / 10:g}{unit}"
@@ -158,9 +160,11 @@ def accelerator_limit(pod: Object) -> dict[str, str]:
 
 def likeliest_accelerator(resources: Iterable[str]) -> str:
     """The first resource by name, preferring those named like an accelerator and not like a part of one."""
-    return min(
-        resources, key=lambda name: (_ACCELERATOR.search(name) is None, bool(_SHARE.search(name)), name)
-    )
+
+    def rank(name: str) -> tuple[bool, bool, bool, str]:
+        return name == GPU_MEMORY, _ACCELERATOR.search(name) is None, bool(_SHARE.search(name)), name
+
+    return min(resources, key=rank)
 
 
 def _devices_at_creation(pod: Object) -> set[str] | None:

@@ -21,7 +21,7 @@ from noctaya_operator.room.shares import shares_of
 
 REFUSED_BY: Final = "refusedBy"
 """The field in the spec of a stand-in Pod that names the quota which refused it; empty for HAMi's."""
-GPU_MEMORY: Final = f"limits.{HAMI.memory}"
+HAMI_MEMORY: Final = f"limits.{HAMI.memory}"
 _GPU_CORES: Final = f"limits.{HAMI.cores}"
 _OBJECT_COUNT: Final = "count/pods"
 
@@ -101,7 +101,7 @@ def _gpu_share(pod: Object) -> dict[str, int]:
     count = requests.get(HAMI.count, 0)
     if count and (shares := shares_of(annotations_of(pod))):
         return {
-            GPU_MEMORY: sum(share.memory for share in shares),
+            HAMI_MEMORY: sum(share.memory for share in shares),
             _GPU_CORES: sum(share.cores for share in shares),
         }
     memory = requests.get(HAMI.memory, 0)
@@ -110,7 +110,7 @@ def _gpu_share(pod: Object) -> dict[str, int]:
         REFUSED_BY in pod["spec"] and not memory and requests.get(HAMI.percentage, WHOLE) == WHOLE
     )
     cores = requests.get(HAMI.cores, WHOLE if gets_all_cores else 0)
-    return {GPU_MEMORY: count * memory, _GPU_CORES: count * cores}
+    return {HAMI_MEMORY: count * memory, _GPU_CORES: count * cores}
 
 
 def _charge(spec: Mapping[str, Any], limited: str) -> int:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_core.cluster.cards import HAMI, plugin_of
+from noctaya_core.cluster.cards import GPU_MEMORY, HAMI, plugin_of
 from noctaya_core.turns import Place
 
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, labels_of, metadata_of
@@ -25,7 +25,7 @@ from noctaya_operator.room.pods import (
     amount_of,
     likeliest_accelerator,
 )
-from noctaya_operator.room.quotas import GPU_MEMORY, REFUSED_BY, Quota
+from noctaya_operator.room.quotas import HAMI_MEMORY, REFUSED_BY, Quota
 from noctaya_operator.room.shares import FILTERS
 
 KUEUE_GATE: Final = "kueue.x-k8s.io/admission"
@@ -92,10 +92,10 @@ def amounts_on_node(pod: Object) -> dict[str, int]:
 
 
 def reported_short(pod: Object) -> bool:
-    """Whether the scheduler says that nodes lack the main resource of a pruned Pod."""
+    """Whether the scheduler says that nodes lack a pruned Pod's main resource or its card's memory."""
     if device_class_of(pod):
         return "cannot allocate all claims" in _scheduler_message(pod)
-    return main_resource(pod)[0] in insufficient(_scheduler_message(pod))
+    return not insufficient(_scheduler_message(pod)).isdisjoint({main_resource(pod)[0], GPU_MEMORY})
 
 
 def _scheduler_message(pod: Object) -> str:
@@ -186,7 +186,7 @@ def request_of(
         never=never,
         gpu_filters=tuple((name, annotations[name]) for name in FILTERS if name in annotations),
         quota=tuple(need for pools in needs for need in pools.items()) + wanted.fixed,
-        gpu_memory_quotas=tuple((place, size) for place, size in sizes if place[0] == GPU_MEMORY),
+        gpu_memory_quotas=tuple((place, size) for place, size in sizes if place[0] == HAMI_MEMORY),
         exists=exists,
         reported=not foreign and reported_short(pod),
         unchecked=unchecked,

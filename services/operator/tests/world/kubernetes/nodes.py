@@ -53,6 +53,10 @@ class Nodes:
             node.taints.append(CORDON)
         self._publish(node)
 
+    def declare_gpu_memory(self, node: Node, size: str | None) -> None:
+        node.gpu_memory = size
+        self._publish(node)
+
     def sync(self) -> None:
         for node in self._state.nodes.values():
             if not node.is_up:

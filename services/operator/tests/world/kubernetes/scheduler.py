@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from noctaya_core.cluster import cards
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.resources import PODS, PVCS
 
@@ -51,6 +52,8 @@ def schedule(state: State) -> list[Pod]:
 def allocatable(state: State, node: Node) -> dict[str, str]:
     units = node.gpus * (HAMI_SLOTS if "hami" in state.add_ons else 1)
     usual = {"cpu": node.cpu, "memory": node.memory, "pods": "110", "ephemeral-storage": "500Gi"}
+    if node.gpu_memory is not None:
+        usual[cards.GPU_MEMORY] = node.gpu_memory
     return usual | ({node.resource: str(units)} if units else {})
 
 
@@ -126,8 +129,8 @@ def _is_under_hami(pod: Pod) -> bool:
 def _shares(state: State, pod: Pod, node: Node) -> dict[int, float]:
     asked = pod.requests[GPU_MEMORY] or CARD_MIB
     used = sum((Counter(each.shares) for each in state.pods_on(node)), Counter())
-    cards = [card for card in range(node.gpus) if used[card] + asked <= CARD_MIB]
-    return dict.fromkeys(cards[: int(pod.requests[GPU])], asked)
+    free = [card for card in range(node.gpus) if used[card] + asked <= CARD_MIB]
+    return dict.fromkeys(free[: int(pod.requests[GPU])], asked)
 
 
 def _claim_trouble(state: State, pod: Pod) -> str:

@@ -37,6 +37,8 @@ class Node:
     cpu: str = "8"
     memory: str = "64Gi"
     resource: str = GPU
+    gpu_memory: str | None = None
+    """What its owner declares of one shared card. `gpus` then counts that card's slices."""
     labels: dict[str, str] = field(default_factory=dict)
     taints: list[Object] = field(default_factory=list)
     zone: str = ""
