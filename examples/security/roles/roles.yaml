@@ -117,6 +117,11 @@ rules:
     resources: [configmaps]
     resourceNames: [cluster-autoscaler-status]
     verbs: [get]
+  # Whether KEDA serves the metric with which a model scales by load.
+  - apiGroups: [apiregistration.k8s.io]
+    resources: [apiservices]
+    resourceNames: [v1beta1.external.metrics.k8s.io]
+    verbs: [get]
   - apiGroups: [serving.noctaya.io]
     resources: [inferenceruntimes]
     verbs: [list]

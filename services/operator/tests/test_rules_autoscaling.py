@@ -94,6 +94,7 @@ async def test_o4_an_autoscaler_without_our_metric_shows() -> None:
         cluster.server.put(hpa([{"type": "Resource", "resource": {"name": "cpu"}}]))
         await cluster.settle()
         assert cluster.condition("AutoscalingReady") == ("False", "FallbackMetric")
+        await cluster.change(scaling={"max": 2})
         failing = {"type": "ScalingActive", "status": "False", "reason": "FailedGetExternalMetric"}
         cluster.server.put(hpa([{"type": "External"}], failing))
         await cluster.settle()

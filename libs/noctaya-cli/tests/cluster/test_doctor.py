@@ -184,7 +184,7 @@ def test_an_image_for_another_processor_is_named(api: FakeApi, cluster: Cluster,
         (deployments(objects.operator(), objects.keda(ready=0)), "problem", "keda", "has no ready Pod"),
         (deployments(objects.operator()), "warning", "keda", "no Deployment of KEDA's operator"),
         (metrics_api_down, "problem", "keda", "no endpoints"),
-        (foreign_metrics, "problem", "keda", "served by monitoring/prometheus-adapter, not by KEDA"),
+        (foreign_metrics, "warning", "keda", "served by monitoring/prometheus-adapter, not by KEDA"),
         (
             deployments(objects.operator(), objects.keda(image="ghcr.io/kedacore/keda:2.19.0")),
             "problem",

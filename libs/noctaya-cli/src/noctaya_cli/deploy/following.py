@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final
 
 from noctaya_api import names
-from noctaya_api.conditions import ConditionStatus, ConditionType, ObservationReason, Phase, WaitCause
+from noctaya_api.conditions import ConditionStatus, ConditionType, ObservationReason, Phase, Reason, WaitCause
 from noctaya_api.duration import parse_duration
 from noctaya_api.keep import Keep, KeepError, awake, keep_of
 from noctaya_api.v1alpha1.inference_runtime import Family
@@ -33,7 +33,7 @@ from noctaya_cli.text.first_request import curl_arguments
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.objects import Object
 from noctaya_cli.views.problems import Problem
-from noctaya_cli.views.remedies import remedy
+from noctaya_cli.views.remedies import REMEDIES, remedy
 from noctaya_cli.views.service_advice import advice_for
 from noctaya_cli.views.service_view import FORESEEN, ServiceView, view_of
 from noctaya_cli.views.waterfall import age
@@ -54,6 +54,8 @@ _REFUSAL: Final = re.compile(f"{FORESEEN}|denied (the )?request")
 _DENIALS: Final = frozenset({ObservationReason.POD_SECURITY_DENIED, ObservationReason.ADMISSION_DENIED})
 _IN_USE: Final = frozenset({WaitCause.ACCELERATORS_IN_USE, WaitCause.QUEUE_IN_USE})
 """Unlike `Outlook.OCCUPIED`, without a broken device plugin, which needs a person."""
+_STILL_WAKES: Final = frozenset({Reason.HPA_NOT_READY, Reason.FALLBACK_METRIC})
+"""Faults of the HorizontalPodAutoscaler. KEDA starts and stops the model without it."""
 _UNSEEN: Final = Problem(
     condition="Ready", reason="NotReconciled", message="no operator has seen this change yet"
 )
@@ -89,6 +91,8 @@ def follow(
         if not (line := _move(view, gateway_of(service)) if is_ready(service) else _progress(service)):
             if view.forecast:
                 yield f"warning: {view.forecast.message}"
+            if limit := _scaling_limit(view):
+                yield f"warning: {limit.text}. {REMEDIES[limit.reason].action}"
             yield from update_notes(service)
             return
         downloads = line == _download_text(view.prewarm) or update_state(service) == UpdateState.DOWNLOADING
@@ -116,6 +120,11 @@ def follow(
                 f"{view.name} is not ready after {age(timeout)}, but the cluster keeps trying: {line}"
             )
         yield ""
+
+
+def _scaling_limit(view: ServiceView) -> Problem | None:
+    """Find the problem that only keeps a service from scaling by load."""
+    return next((each for each in view.problems if each.reason in _STILL_WAKES), None)
 
 
 def _awaits_operator(view: ServiceView) -> bool:
@@ -188,7 +197,7 @@ def is_ready(service: Object) -> bool:
     if awaits_verdict(service):
         return False
     view, true = view_of(service), _true_conditions(service)
-    connected = ConditionType.AUTOSCALING_READY in true or view.paused
+    connected = ConditionType.AUTOSCALING_READY in true or view.paused or _scaling_limit(view) is not None
     is_sound = ConditionType.DEGRADED not in true or view.forecast is not None
     return not view.stale and ConditionType.READY in true and connected and is_sound
 
@@ -274,6 +283,8 @@ def _progress(service: Object) -> str:
         return wait
     if problem and problem.condition == ConditionType.DEGRADED:
         return f"{problem.reason}: {problem.message}"
+    if problem and problem.reason == Reason.SCALED_OBJECT_NOT_READY:
+        return problem.text
     return (
         _update_progress(service, prewarm) if awaits_verdict(service) else _first_progress(service, prewarm)
     )

@@ -26,6 +26,7 @@ from noctaya_cli.deploy.network_paths import cut_paths
 from noctaya_cli.deploy.operator_progress import OperatorProgress
 from noctaya_cli.deploy.ownership import essentials, is_ours
 from noctaya_cli.deploy.run import RealRun
+from noctaya_cli.deploy.scale_out import scale_out_warnings
 from noctaya_cli.deploy.target import read_target, readable_items
 from noctaya_cli.errors import ClusterError, OptionError, Outdated
 from noctaya_cli.planner.manifests import with_labels
@@ -89,6 +90,7 @@ def await_services(run: RealRun, specs: Sequence[ModelSpec], gateway: str) -> di
     services = [each.name for each in specs]
     preloads = [each.name for each in specs if each.preload]
     run.say(*dict.fromkeys(_network_warnings(run, services, gateway)))
+    run.say(*scale_out_warnings(run.cluster, run.namespace, services))
     if run.timeout is None:
         run.say(f"`noctaya status -n {run.namespace}` shows the download")
         if preloads:

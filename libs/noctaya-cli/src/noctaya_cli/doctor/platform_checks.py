@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Final
 
 from noctaya_api import names
 
 from noctaya_cli.cluster.access import Reader, core_path
+from noctaya_cli.cluster.metrics_server import MetricsServer, needing_metric, read_metrics_server
 from noctaya_cli.cluster.objects import (
     condition,
     container,
@@ -17,21 +19,24 @@ from noctaya_cli.cluster.objects import (
     path_of,
     wanted_class,
 )
-from noctaya_cli.doctor.setup_steps import DEFAULT_CLASS, KEDA, distribution_of, make_default
-from noctaya_cli.errors import NotThere
+from noctaya_cli.doctor.setup_steps import (
+    DEFAULT_CLASS,
+    KEDA,
+    KEDA_WITHOUT_METRICS,
+    distribution_of,
+    make_default,
+)
+from noctaya_cli.errors import ClusterError, NotThere
 from noctaya_cli.nodes.storage import provisioning_problem
 from noctaya_cli.shipped import operator_install
-from noctaya_cli.text.words import counted
+from noctaya_cli.text.words import counted, listed
 from noctaya_cli.views.finding import Finding, good, problem, warning
 from noctaya_cli.views.objects import Object, field, key_of
 
 OLDEST_KUBERNETES: Final = (1, 30)
 """As the charts' `kubeVersion` says."""
 OLDEST_KEDA: Final = (2, 20)
-METRICS_SERVER: Final = "metrics-apiserver"
-"""What the name of KEDA's Service for metrics ends with, whoever installed it."""
 CRDS: Final = ("llmservices", "inferenceruntimes", "llmgateways")
-METRICS_API: Final = "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.external.metrics.k8s.io"
 CRD_PATH: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
 
@@ -69,17 +74,12 @@ def check_crds(cluster: Reader, *, lacks_operator: bool = False) -> Iterator[Fin
         yield good("crds", f"{name} is served")
 
 
-def check_keda(cluster: Reader) -> Iterator[Finding]:
+def check_keda(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
     """KEDA's kind, its operator and its metrics API."""
     try:
         cluster.get(f"{CRD_PATH}/scaledobjects.keda.sh")
     except NotThere:
-        yield problem(
-            "keda",
-            "KEDA is not installed",
-            remedy=f"Install KEDA {_text(OLDEST_KEDA)} or newer; services recover within a minute.",
-            commands=(KEDA,),
-        )
+        yield _missing_keda(cluster)
         return
     operators = installed_deployments(cluster, "app.kubernetes.io/name=keda-operator")
     operators = operators or installed_deployments(cluster, "app=keda-operator")
@@ -108,32 +108,63 @@ def check_keda(cluster: Reader) -> Iterator[Finding]:
                 remedy=f"kubectl -n {namespace} describe deployment {name}; "
                 "held requests wait until it is back.",
             )
-    try:
-        api = cluster.get(METRICS_API)
-    except NotThere:
-        yield problem(
-            "keda",
-            "the external metrics API is not registered, so nothing scales above one replica",
-            remedy="Install KEDA's metrics adapter.",
-        )
-        return
-    server = field(api, "spec", "service")
-    if server and not str(server.get("name")).endswith(METRICS_SERVER):
-        yield problem(
-            "keda",
-            f"the external metrics API is served by {server.get('namespace')}/{server.get('name')}, "
-            "not by KEDA: nothing scales above one replica",
-            remedy="A cluster has one server of external metrics. Remove the other adapter, or have it serve "
-            "custom metrics only; then install KEDA again.",
-        )
-    elif condition(api, "Available") == "True":
-        yield good("keda", "KEDA serves the external metrics API")
+    server = read_metrics_server(cluster)
+    yield _metrics_finding(server, services)
+    if server.other_adapter:
+        yield from (_patching(each, server.other_adapter) for each in operators if _patches_api_service(each))
+
+
+def _missing_keda(cluster: Reader) -> Finding:
+    remedy = f"Install KEDA {_text(OLDEST_KEDA)} or newer; services recover within a minute."
+    command = KEDA
+    with suppress(ClusterError):  # the usual command is the best guess then
+        if adapter := read_metrics_server(cluster).other_adapter:
+            remedy += (
+                f" {adapter} serves the external metrics API, so leave out KEDA's metrics server."
+                " Models then wake and sleep, but don't scale by load."
+            )
+            command = f"{KEDA} {KEDA_WITHOUT_METRICS}"
+    return problem("keda", "KEDA is not installed", remedy=remedy, commands=(command,))
+
+
+def _metrics_finding(server: MetricsServer, services: list[Object]) -> Finding:
+    if server.api_service is None or server.other_adapter:
+        return _without_metrics(server, services)
+    if condition(server.api_service, "Available") == "True":
+        return good("keda", "KEDA serves the external metrics API")
+    return problem(
+        "keda",
+        f"the external metrics API is not available: {_message(server.api_service, 'Available')}",
+        remedy="Look at KEDA's metrics server; until it answers, no service scales by load.",
+    )
+
+
+def _without_metrics(server: MetricsServer, services: list[Object]) -> Finding:
+    limited = [f"{view.namespace}/{view.name}" for view in needing_metric(services)]
+    if not limited:
+        return good("keda", f"{server.why_not_keda}; models wake and sleep, and none has to scale by load")
+    remedy = "Set `spec.scaling.max` (`maxReplicas`) to 1, or to the same number as the minimum."
+    if server.other_adapter:
+        remedy += " A cluster has only one server of external metrics, so KEDA's can't run beside that one."
     else:
-        yield problem(
-            "keda",
-            f"the external metrics API is not available: {_message(api, 'Available')}",
-            remedy="Look at KEDA's metrics adapter; until it answers nothing scales above one replica.",
-        )
+        remedy += " Or set `metricsServer.enabled=true` in KEDA's chart, and leave `apiServicePatching` on."
+    return warning("keda", f"{server.why_not_keda}, so {listed(limited)} can't scale out", remedy=remedy)
+
+
+def _patches_api_service(operator: Object) -> bool:
+    """Tell whether KEDA writes its CA into the APIService. It does if it makes its own certificates."""
+    args = container(operator).get("args") or ()
+    makes_certificates = "--enable-cert-rotation" in args or "--enable-cert-rotation=true" in args
+    return makes_certificates and "--enable-apiservice-patching=false" not in args
+
+
+def _patching(operator: Object, adapter: str) -> Finding:
+    return warning(
+        "keda",
+        f"{path_of(operator)} writes its certificate into the APIService of {adapter}, which can break it",
+        remedy="Set `certificates.operator.apiServicePatching.enabled=false` in KEDA's chart. "
+        "Then apply the adapter's APIService again.",
+    )
 
 
 def check_dns(cluster: Reader) -> Iterator[Finding]:

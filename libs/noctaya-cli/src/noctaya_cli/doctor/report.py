@@ -87,7 +87,7 @@ def _check_installation(
     yield from look("dns", lambda: check_dns(cluster))
     yield from look("gpu", lambda: check_own_node(cluster, nodes, host))
     yield from look("storage", lambda: check_storage(cluster, services, nodes))
-    yield from look("keda", lambda: check_keda(cluster))
+    yield from look("keda", lambda: check_keda(cluster, services))
     yield from look("images", lambda: check_images(cluster, nodes))
     operator = list(look("operator", lambda: check_operator(cluster, now=now, has_one_node=len(nodes) == 1)))
     yield from operator

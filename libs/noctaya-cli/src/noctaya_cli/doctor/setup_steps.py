@@ -24,6 +24,10 @@ LOCAL_PATH: Final = (
 KEDA: Final = (
     "helm install keda keda --repo https://kedacore.github.io/charts -n keda --create-namespace --wait"
 )
+KEDA_WITHOUT_METRICS: Final = (
+    "--set metricsServer.enabled=false,certificates.operator.apiServicePatching.enabled=false"
+)
+"""Without the second value, KEDA writes its certificate into the APIService of another adapter."""
 LOAD_IMAGES: Final = "./dev images load"
 ONE_OPERATOR: Final = "--wait --set operator.replicas=1"
 DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"

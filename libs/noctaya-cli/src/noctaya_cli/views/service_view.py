@@ -311,8 +311,10 @@ class ServiceView:
 
     @property
     def obstacles(self) -> tuple[Problem, ...]:
-        """Its problems except for a rollback, which keeps no request from its answer."""
-        return tuple(each for each in self.problems if each.condition != UPDATE)
+        """Its problems except for a rollback or a missing metric, which keep no request from its answer."""
+        return tuple(
+            each for each in self.problems if each.condition != UPDATE and each.reason != Reason.HPA_NOT_READY
+        )
 
     @property
     def problem(self) -> Problem | None:

@@ -44,6 +44,7 @@ from noctaya_operator.plan.autoscaling import (
     UID_QUERY,
     Autoscaling,
     ScalerConnection,
+    keda_fails,
     last_active,
     scaler_addresses,
     service_in,
@@ -103,7 +104,7 @@ def _service_uids(facts: FrontendFacts) -> dict[str, str]:
     live, member = facts.scaled_object, facts.membership
     written = (address.partition(UID_QUERY) for address in scaler_addresses(live))
     uids = {service_in(address): uid for address, _, uid in written if uid}
-    if facts.backend.desired or condition_of(live, "Ready").get("status") != "False":
+    if facts.backend.desired or not keda_fails(live):
         return uids
     own = facts.objects.get(facts.plan.names.scaler_service) if facts.scaler_answers else None
     shared = member.scaler_service if any(map(is_ready, member.scalers)) else None

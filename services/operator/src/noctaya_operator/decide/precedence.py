@@ -24,11 +24,12 @@ from noctaya_core.scaling.keep_warm import warm_stay
 from noctaya_operator.cluster.crashes import failed_to_start
 from noctaya_operator.decide.orders import Orders
 from noctaya_operator.facts.facts import FrontendFacts
-from noctaya_operator.kube.objects import Object, changed_at, condition_holds, condition_of, time_of
+from noctaya_operator.kube.objects import Object, changed_at, condition_holds, time_of
 from noctaya_operator.kube.pods import container_status, is_ready, state_of
 from noctaya_operator.plan.autoscaling import (
     SAFE_COOLDOWN,
     Autoscaling,
+    keda_fails,
     last_active,
     paused_above_zero,
     usual_autoscaling,
@@ -119,7 +120,7 @@ def _seconds_until_unfit(facts: FrontendFacts, plan: FrontendPlan) -> float | No
     pods = facts.backend_pods
     live = facts.scaled_object
     # KEDA also finds no demand when it can't ask the scaler.
-    maybe_asked = condition_holds(live, "Active") or condition_of(live, "Ready").get("status") == "False"
+    maybe_asked = condition_holds(live, "Active") or keda_fails(live)
     if not facts.backend.desired or maybe_asked or any(map(is_ready, pods)):
         return None
     if not pods:

@@ -9,16 +9,21 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, Reason
+from noctaya_core.scaling.by_load import scales_by_load
 
 from noctaya_operator.cluster.conditions import Verdict
 from noctaya_operator.cluster.symptoms import pod_symptom
 from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.judge.turns import warm_limit
 from noctaya_operator.kube.objects import Object, annotations_of, condition_of, key_of
-from noctaya_operator.plan.autoscaling import paused_above_zero, paused_by
+from noctaya_operator.plan.autoscaling import keda_fails, lacks_only_metric, paused_above_zero, paused_by
 
 SILENCE: Final = 60.0
 """Seconds after which a KEDA that has said nothing of a new ScaledObject does not care for it."""
+_NO_METRIC: Final = "FailedGetExternalMetric"
+"""An autoscaler's reason, whether the metrics API is missing, is down or belongs to another adapter."""
+_FAILED_POLL: Final = frozenset({"TriggerError", "PartialTriggerError"})
+"""KEDA's reasons for a scaler that doesn't answer. The second is for a service that is active even so."""
 
 
 def judge_autoscaling(facts: FrontendFacts, scaled_object: Object | None, *, held: bool) -> Verdict:
@@ -32,7 +37,7 @@ def judge_autoscaling(facts: FrontendFacts, scaled_object: Object | None, *, hel
         return Verdict(False, Reason.SCALER_NOT_READY, f"{message}: {trouble}" if trouble else message)
     held = held or facts.plan.override.asleep or names.ANNOTATION_TURN in annotations_of(scaled_object)
     of_keda = _keda_faults(scaled_object, held=held, silence=silence_of(scaled_object, facts.now))
-    for reason, message in chain(of_keda, _hpa_faults(facts.hpa)):
+    for reason, message in chain(of_keda, _hpa_faults(facts.hpa), _metric_faults(facts, scaled_object)):
         return Verdict(False, reason, message)
     message = f"ScaledObject {key_of(scaled_object).name} is applied"
     note = warm_limit(facts)
@@ -67,7 +72,8 @@ def _keda_faults(scaled_object: Object, *, held: bool, silence: float | None) ->
     if silence is not None and silence >= SILENCE:
         cause = "its operator is down, or watches other namespaces only"
         yield Reason.SCALED_OBJECT_NOT_READY, f"KEDA has not reconciled {name}: {cause}"
-    if ready.get("status") == "False" and not held and silence is None:
+    fails = keda_fails(scaled_object) or ready.get("reason") in _FAILED_POLL
+    if fails and not held and silence is None:
         yield Reason.SCALED_OBJECT_NOT_READY, f"KEDA reports {name} as not ready: {_message_of(ready)}"
     if fallback.get("status") == "True":
         yield Reason.FALLBACK_METRIC, f"KEDA scales {name} by a fallback: {_message_of(fallback)}"
@@ -84,8 +90,23 @@ def _hpa_faults(hpa: Object | None) -> Iterator[tuple[Reason, str]]:
     for kind in ("AbleToScale", "ScalingActive"):
         condition = condition_of(hpa, kind)
         # Scaling is disabled at zero replicas; KEDA itself starts the first one.
-        if condition.get("status") == "False" and condition.get("reason") != "ScalingDisabled":
+        is_disabled = condition.get("reason") == "ScalingDisabled"
+        if condition.get("status") == "False" and not is_disabled and condition.get("reason") != _NO_METRIC:
             yield Reason.HPA_NOT_READY, f"{name}: {_message_of(condition)}"
+
+
+def _metric_faults(facts: FrontendFacts, scaled_object: Object) -> Iterator[tuple[Reason, str]]:
+    """Report a missing metric, but only for a service that needs it."""
+    if not scales_by_load(minimum=facts.plan.scaling.min, maximum=facts.plan.max_replicas):
+        return
+    active = condition_of(facts.hpa, "ScalingActive")
+    if active.get("reason") == _NO_METRIC:
+        cause = _message_of(active).rpartition("}: ")[2]  # what comes before is the metric's selector
+    elif lacks_only_metric(scaled_object):
+        cause = _message_of(condition_of(scaled_object, "Ready"))
+    else:
+        return
+    yield Reason.HPA_NOT_READY, f"it can't scale out, because its autoscaler gets no metric: {cause}"
 
 
 def silence_of(scaled_object: Object | None, now: datetime) -> float | None:
@@ -97,7 +118,7 @@ def silence_of(scaled_object: Object | None, now: datetime) -> float | None:
     if scaled_object is None:
         return None
     answered = (scaled_object.get("status") or {}).get("conditions")
-    if answered and condition_of(scaled_object, "Ready").get("reason") != "TriggerError":
+    if answered and condition_of(scaled_object, "Ready").get("reason") not in _FAILED_POLL:
         return None
     age = (now - datetime.fromisoformat(scaled_object["metadata"]["creationTimestamp"])).total_seconds()
     return None if answered and age >= SILENCE else age

@@ -36,6 +36,7 @@ from noctaya_operator.kube.pods import is_ready
 from noctaya_operator.kube.resources import DEPLOYMENTS, PODS
 from noctaya_operator.observe.activity_poller import ActivityPoller
 from noctaya_operator.observe.caches import Caches
+from noctaya_operator.plan.autoscaling import keda_fails
 from noctaya_operator.plan.copy_record import NUMBERS
 from noctaya_operator.room.accounts import lacks_room, pod_of_template
 from noctaya_operator.room.copies import Claims
@@ -169,9 +170,9 @@ class Contenders:
 
     def _observe(self, service: Key, unplaced: Object | None, turn: Turn | None, now: datetime) -> Observed:
         scaled_object = self._caches.get(SCALED_OBJECTS, service)
-        ready, active = (condition_of(scaled_object, kind).get("status") for kind in ("Ready", "Active"))
+        active = condition_of(scaled_object, "Active").get("status")
         # KEDA also finds no demand when it can't ask the scaler.
-        if active == "False" and ready != "False":
+        if active == "False" and not keda_fails(scaled_object):
             self._inactive_since.setdefault(service, now.timestamp())
         else:
             self._inactive_since.pop(service, None)

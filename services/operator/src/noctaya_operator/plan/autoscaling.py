@@ -11,7 +11,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_core.scaling.keep_warm import warm_stay
 
-from noctaya_operator.kube.objects import Object, annotations_of, time_of
+from noctaya_operator.kube.objects import Object, annotations_of, condition_holds, condition_of, time_of
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.turns import own_pause
 
@@ -102,6 +102,25 @@ def usual_autoscaling(plan: FrontendPlan) -> Autoscaling:
 def last_active(scaled_object: Object | None) -> datetime | None:
     """Read when KEDA last saw demand."""
     return time_of(((scaled_object or {}).get("status") or {}).get("lastActiveTime"))
+
+
+def lacks_only_metric(scaled_object: Object | None) -> bool:
+    """Whether KEDA calls a ScaledObject not ready just because its autoscaler gets no metric.
+
+    KEDA 2.20.0 and 2.20.1 do so, while their polls work and they start and stop the service as usual.
+    """
+    return condition_of(scaled_object, "Ready").get("reason") == "HPAMetricsUnavailable"
+
+
+def keda_works(scaled_object: Object | None) -> bool:
+    """Whether KEDA says that it can start and stop the service."""
+    return condition_holds(scaled_object, "Ready") or lacks_only_metric(scaled_object)
+
+
+def keda_fails(scaled_object: Object | None) -> bool:
+    """Whether KEDA says that it can't, as when the scaler doesn't answer."""
+    is_unready = condition_of(scaled_object, "Ready").get("status") == "False"
+    return is_unready and not lacks_only_metric(scaled_object)
 
 
 def trigger_metadata(scaled_object: Object | None) -> list[Object]:

@@ -28,9 +28,9 @@ from noctaya_operator.facts.replica_download import download_time
 from noctaya_operator.judge.demand import came_into_use, has_replica, is_wanted, last_demand, runs_for_trial
 from noctaya_operator.judge.standby import waits_for_device
 from noctaya_operator.judge.verdict import Impossible, StartVerdict
-from noctaya_operator.kube.objects import Object, changed_at, condition_holds
+from noctaya_operator.kube.objects import Object, changed_at
 from noctaya_operator.kube.pods import node_of
-from noctaya_operator.plan.autoscaling import paused_by
+from noctaya_operator.plan.autoscaling import keda_works, paused_by
 from noctaya_operator.plan.trial import NO_TRIAL, TrialOrders, is_going_on
 
 CAPACITY_WAIT: Final = 30.0
@@ -187,7 +187,7 @@ def _sleeps(facts: FrontendFacts) -> bool:
     """Whether the service is at zero, nothing else is about to start it, and KEDA could."""
     return (
         facts.status.phase is Phase.SCALED_TO_ZERO
-        and condition_holds(facts.scaled_object, "Ready")
+        and keda_works(facts.scaled_object)
         and not has_replica(facts)
         and not is_wanted(facts)
     )
