@@ -28,7 +28,13 @@ def write_released_command(home: Path, commit: str) -> Path:
 
 
 @pytest.mark.parametrize(
-    "commit", [pytest.param("7b2340cf", marks=pytest.mark.release), "dd57bbe9", "1cb7b655"]
+    "commit",
+    [
+        pytest.param("7b2340cf", marks=pytest.mark.release),
+        pytest.param("dd57bbe9", marks=pytest.mark.release),
+        "1cb7b655",
+        "37efa8a7",
+    ],
 )
 def test_a_run_finds_and_restores_the_stored_conversation(tmp_path: Path, commit: str) -> None:
     # With -m, the files get the present time. They would otherwise have expired.

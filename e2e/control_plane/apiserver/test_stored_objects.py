@@ -30,6 +30,7 @@ STORED_REPLICAS = STORED.parent / "3134a243/gateway.yaml"
 STORED_LABELS = STORED.parent / "7b2340cf/gateway.yaml"
 STORED_UPDATES = STORED.parent / "dd57bbe9/gateway.yaml"
 STORED_VARIANTS = STORED.parent / "1cb7b655/gateway.yaml"
+STORED_COPIES = STORED.parent / "37efa8a7/gateway.yaml"
 APPLIED = {"Service", "PodDisruptionBudget", "ScaledObject", "NetworkPolicy"}
 """What the operator keeps by server-side apply; the rest it creates."""
 SINCE = "2026-01-01T00:00:00Z"
@@ -231,10 +232,13 @@ def _owner_annotation(obj: Object) -> str | None:
     ("file", "running"),
     [
         (STORED_FALLBACK, ["chat"]),
-        (STORED_REPLICAS, ["chat", "code", "plain-vllm", "plain-llama"]),
+        pytest.param(
+            STORED_REPLICAS, ["chat", "code", "plain-vllm", "plain-llama"], marks=pytest.mark.release
+        ),
         pytest.param(STORED_LABELS, ["chat", "code"], marks=pytest.mark.release),
+        (STORED_COPIES, ["chat", "code", "plain"]),
     ],
-    ids=["a remote model", "replicas", "commonMetadata"],
+    ids=["a remote model", "replicas", "commonMetadata", "reading ahead on a list of GPUs"],
 )
 def test_a_deployed_file_is_taken_over_without_a_restart_or_a_download(
     bench: World, start_operator: Callable[..., OperatorProcess], file: Path, running: list[str]

@@ -20,6 +20,7 @@ WITH_REPLICAS = STORED.parent / "3134a243/gateway.yaml"
 WITH_LABELS = STORED.parent / "7b2340cf/gateway.yaml"
 WITH_UPDATES = STORED.parent / "dd57bbe9/gateway.yaml"
 WITH_VARIANTS = STORED.parent / "1cb7b655/gateway.yaml"
+WITH_COPIES = STORED.parent / "37efa8a7/gateway.yaml"
 SHARED_KEY = "sk-shared-0123456789abcdef0123456789"
 OWN_KEY = "sk-own-0123456789abcdef0123456789abc"
 
@@ -116,10 +117,11 @@ def test_a_remote_model_gets_its_key_and_answers_as_a_fallback(tmp_path: Path) -
             ["chat", "code", "plain-vllm", "plain-llama"],
             {"chat": 8, "code": 2, "plain-llama": 1},
         ),
-        (WITH_LABELS, ["chat", "code"], {"code": 1}),
+        pytest.param(WITH_LABELS, ["chat", "code"], {"code": 1}, marks=pytest.mark.release),
         (WITH_UPDATES, ["chat", "code", "idle"], {"code": 1}),
+        (WITH_COPIES, ["chat", "code", "plain"], {"code": 1}),
     ],
-    ids=["replicas", "priorities and spare slots", "updates"],
+    ids=["replicas", "priorities and spare slots", "updates", "copies"],
 )
 def test_each_model_answers_and_has_its_stored_concurrency(
     tmp_path: Path, file: Path, models: list[str], expected: dict[str, int]

@@ -18,7 +18,7 @@ from noctaya_api.duration import parse_duration
 from noctaya_cli.main import app
 from noctaya_cli.models.file.reading import read_models_file
 from noctaya_cli.models.settings.declared import FILE_SETTINGS, GivenSettings
-from noctaya_cli.models.settings.selector import labels_of
+from noctaya_cli.models.settings.selector import parse_selector
 from noctaya_kit import Child, free_ports, until
 from noctaya_kit.child import start_server
 from noctaya_promises.servers import serve_provider
@@ -35,6 +35,7 @@ WITH_REPLICAS = STORED.with_name("3134a243")
 WITH_LABELS = STORED.with_name("7b2340cf")
 WITH_UPDATES = STORED.with_name("dd57bbe9")
 WITH_VARIANTS = STORED.with_name("1cb7b655")
+WITH_COPIES = STORED.with_name("37efa8a7")
 KEYS = [
     {"name": "laptop", "rpm": None, "tpm": None, "concurrent": None, "admin": False},
     {"name": "batch", "rpm": 60, "tpm": 20000, "concurrent": 4, "admin": False},
@@ -93,7 +94,7 @@ def stored_form(settings: GivenSettings) -> dict[str, Any]:
     for name in values.keys() & {"sleep_after", "standby", "fallback_after", "overflow_after"}:
         values[name] = parse_duration(values[name] or "0s")
     if "node_selector" in values:
-        values["node_selector"] = labels_of(settings.node_selector)
+        values["node_selector"] = parse_selector(settings.node_selector)
     for name in values.keys() & {"engine_args", "variants"}:
         values[name] = json.loads(json.dumps(values[name]))  # tuples become lists
     always = {"args": list(settings.engine_args), "env": settings.env, "priority": settings.priority}
@@ -152,6 +153,8 @@ def assert_as_stored(path: Path) -> None:
         (WITH_UPDATES, "deployed-models.yaml", ".config/noctaya/keys.txt"),
         (WITH_VARIANTS, "models.yaml", ".config/noctaya/keys.txt"),
         (WITH_VARIANTS, "deployed-models.yaml", ".config/noctaya/keys.txt"),
+        (WITH_COPIES, "models.yaml", ".config/noctaya/keys.txt"),
+        (WITH_COPIES, "deployed-models.yaml", ".config/noctaya/keys.txt"),
     ],
 )
 def test_a_models_file_means_what_it_meant(folder: Path, name: str, keys: str) -> None:
@@ -169,6 +172,7 @@ def test_a_models_file_means_what_it_meant(folder: Path, name: str, keys: str) -
         (WITH_LABELS, "models.yaml"),
         (WITH_UPDATES, "models.yaml"),
         (WITH_VARIANTS, "models.yaml"),
+        (WITH_COPIES, "models.yaml"),
     ],
 )
 def test_adding_and_removing_a_model_changes_no_other_line(folder: Path, name: str) -> None:
@@ -196,7 +200,7 @@ def test_keys_keep_their_names_and_limits_while_others_are_added_and_revoked(fol
 
 
 @pytest.mark.parametrize(
-    "release", [STORED, WITH_FALLBACK, WITH_REPLICAS, WITH_LABELS, WITH_UPDATES, WITH_VARIANTS]
+    "release", [STORED, WITH_FALLBACK, WITH_REPLICAS, WITH_LABELS, WITH_UPDATES, WITH_VARIANTS, WITH_COPIES]
 )
 def test_usage_has_the_numbers_that_the_release_reported(release: Path) -> None:
     """`usage.json` is what the release's `noctaya usage --since 2026-01-01 -o json` printed."""
@@ -333,3 +337,13 @@ def test_a_limited_key_opens_only_its_variants_and_adds_to_their_usage(folder: P
     (service,) = usage()["services"]
     answered = {row["name"]: row["traffic"]["inputTokens"] for row in service["variants"]}
     assert answered == {"sql": 1 + 1, "fast": 1}
+
+
+@pytest.mark.parametrize("release", [WITH_COPIES])
+@pytest.mark.slow
+def test_a_run_without_reading_ahead_adds_to_its_usage(folder: Path) -> None:
+    key, _ = keys_in(folder)
+    with running(folder) as ask:
+        until(lambda: ask(key).status_code == 200, within=60, what="the first answer")
+    answered = {row["name"]: row["traffic"]["inputTokens"] for row in usage()["keys"]}
+    assert answered == {"laptop": 1 + 1, "batch": 1}

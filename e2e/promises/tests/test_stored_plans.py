@@ -30,7 +30,7 @@ def test_each_case_ran_with_a_release_and_each_correction_has_its_case_and_reaso
     assert (
         RECORDS.keys()
         == CORRECTIONS.keys()
-        >= {"a277aef9", "b89481d3", "3134a243", "7b2340cf", "dd57bbe9", "1cb7b655"}
+        >= {"a277aef9", "b89481d3", "3134a243", "7b2340cf", "dd57bbe9", "1cb7b655", "37efa8a7"}
     )
     assert [name for name in CASES if not any(records[name] for records in RECORDS.values())] == []
     for release, corrections in CORRECTIONS.items():

@@ -15,7 +15,7 @@ from .engine import cache_folder, opened
 from .images import base_options
 from .package_index import machine_settings
 
-COMMIT: Final = "1cb7b655"
+COMMIT: Final = "37efa8a7"
 """The last release."""
 VERSIONS: Final = {
     "5886975e": "0.5.0",
@@ -24,7 +24,8 @@ VERSIONS: Final = {
     "3134a243": "0.8.0",
     "7b2340cf": "0.9.0",
     "dd57bbe9": "0.10.0",
-    COMMIT: "0.11.0",
+    "1cb7b655": "0.11.0",
+    COMMIT: "0.12.0",
 }
 """The version of each commit that a cluster is upgraded from."""
 VERSION: Final = VERSIONS[COMMIT]

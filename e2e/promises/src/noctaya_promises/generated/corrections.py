@@ -5,11 +5,6 @@ from dataclasses import dataclass
 from typing import Final
 
 from noctaya_promises.generated.losses import Comparison, Kind, Loss
-from noctaya_promises.generated.outcomes import Outcome
-
-_V10: Final = "dd57bbe9"
-_V11: Final = "1cb7b655"
-_SIZES: Final = (Kind.CONTEXT, Kind.SLOTS, Kind.CONVERSATIONS)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,43 +33,8 @@ def _could_find_them(comparison: Comparison, loss: Loss) -> bool:
     return before["layout"] == now["layout"] and not is_forgotten
 
 
-def _has_more(one: Outcome, other: Outcome) -> bool:
-    """Tell whether any model has more context, slots or company in one outcome than in the other."""
-    return any(
-        one[name]["context"] > other[name]["context"]
-        or one[name]["slots"] > other[name]["slots"]
-        or set(one[name]["groups"]) - set(other[name]["groups"])
-        for name in one.keys() & other.keys()
-    )
-
-
-def _gets_further_cards(comparison: Comparison, release: str, word: str) -> bool:
-    before = comparison.before[release]
-    return any(
-        word in str(comparison.setup.models[name]) and comparison.now[name]["count"] > before[name]["count"]
-        for name in before.keys() & comparison.now.keys()
-    )
-
-
-def _is_restored(comparison: Comparison, loss: Loss) -> bool:
-    wrong = comparison.before[_V10]
-    return _has_more(comparison.before[_V11], wrong) and _has_more(comparison.now, wrong)
-
-
-CORRECTIONS: Final = (
-    Correction(
-        reason="Named cards cost models the company, context or slots of 0.9.0, which 0.11.0 gave back.",
-        releases=(_V10,),
-        kinds=_SIZES,
-        applies=_is_restored,
-    ),
-    Correction(
-        reason="A model saw fewer cards than its `--tensor-split` has parts, or was counted on fewer.",
-        releases=(_V10,),
-        kinds=_SIZES,
-        applies=lambda comparison, loss: _gets_further_cards(comparison, loss.release, "--tensor-split"),
-    ),
-)
+CORRECTIONS: Final[tuple[Correction, ...]] = ()
+"""The two releases that are compared have no known wrong result."""
 
 
 def report(comparison: Comparison) -> str:

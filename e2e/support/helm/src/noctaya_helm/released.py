@@ -19,6 +19,7 @@ _COMMITS: Final = (
     "7b2340cf",
     "dd57bbe9",
     "1cb7b655",
+    "37efa8a7",
 )
 FOLDERS: Final = (RELEASED, *(RELEASED / commit for commit in _COMMITS))
 """The folders of the archives, oldest first."""
