@@ -95,3 +95,34 @@ def test_a_whole_claim_on_devices_whose_default_is_no_memory(
     claim = {"devices": {"requests": [{"exactly": {"capacity": asked}}]}}
     api.collections[f"{DRA}/resourceclaimtemplates"] = [{"metadata": metadata, "spec": {"spec": claim}}]
     assert said(cluster).endswith(expected)
+
+
+COUNTED = {"resourceName": "nvidia.com/gpu", "sharing": {"method": "ExtendedResource"}}
+SLICED = {"resourceName": "nvidia.com/gpu", "sharing": {"timeSliced": True}}
+
+
+@pytest.mark.parametrize(
+    ("accelerator", "declared", "expected"),
+    [
+        (COUNTED, "20Gi", "gives models 20.0 GiB of its shared card (good)"),
+        (COUNTED, "30Gi", "which has only 22.5 GiB (warning)"),
+        (COUNTED, "4Gi", "8.0 GiB is more than the 4.0 GiB of noctaya.io/gpu-memory on node one (problem)"),
+        (
+            COUNTED,
+            "0",
+            "offers 0 of noctaya.io/gpu-memory, as after its kubelet has lost its state (problem)",
+        ),
+        (COUNTED, "20000", "which is bytes, since it has no unit (problem)"),
+        (COUNTED, None, "which no node of the runtime engine offers (problem)"),
+        (SLICED, "20Gi", "is used without a request for noctaya.io/gpu-memory by "),
+    ],
+)
+def test_a_shared_card(
+    api: FakeApi, cluster: Cluster, accelerator: dict, declared: str | None, expected: str
+) -> None:
+    use(api, accelerator)
+    offered = {"nvidia.com/gpu": "4"} | ({"noctaya.io/gpu-memory": declared} if declared else {})
+    metadata = {"name": "one", "labels": {"nvidia.com/gpu.memory": "23034"}}
+    node = {"metadata": metadata, "spec": {"unschedulable": True}, "status": {"allocatable": offered}}
+    api.collections["/api/v1/nodes"] = [node]
+    assert expected in said(cluster).splitlines()[-1]

@@ -166,7 +166,14 @@ class Device:
     def product(self) -> str:
         """The name of its model; empty if the driver does not tell."""
         attributes = self._variable["attributes"][self.driver]
-        return str(attributes.get("productName") or attributes.get("model") or "")
+        name = str(attributes.get("productName") or attributes.get("model") or "")
+        return "" if name == "Unknown" else name  # Intel's word for a model that it has no name for
+
+    @property
+    def pci_id(self) -> str:
+        """Its PCI device ID, such as 0x1586; empty if the driver does not tell."""
+        attributes = self._variable["attributes"][self.driver]
+        return str(attributes.get("deviceID") or attributes.get("pciId") or "")
 
     @property
     def consumable(self) -> bool:

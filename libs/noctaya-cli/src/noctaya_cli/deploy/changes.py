@@ -15,6 +15,7 @@ from noctaya_cli.deploy.run import Run
 from noctaya_cli.errors import OptionError
 from noctaya_cli.manifests.recovery import recovery_notes
 from noctaya_cli.models.settings.declared import CLUSTER_SETTINGS, FILE_SETTINGS
+from noctaya_cli.planner.card_notes import service_card_notes
 from noctaya_cli.planner.engines import may_share_memory
 from noctaya_cli.planner.manifests import idle_times
 from noctaya_cli.planner.notes import not_resized
@@ -115,6 +116,7 @@ def unchanged_notes(spec: ModelSpec, live: Object, target: Target) -> Iterator[s
     engine = target.engine(value_at(live, "spec.runtime.name", ""))
     yield from map(str, recovery_notes(live["spec"], engine.runtime if engine else None))
     yield from map(str, stored_warnings(spec, live, target))
+    yield from map(str, service_card_notes(engine, live, target) if engine else ())
     yield from map(str, file_warnings(spec))
 
 

@@ -24,7 +24,7 @@ from noctaya_cli.deploy.labels import old_operator_warnings
 from noctaya_cli.deploy.lookup import find
 from noctaya_cli.deploy.ownership import essentials, is_ours
 from noctaya_cli.deploy.run import RealRun, Run
-from noctaya_cli.deploy.target import may_create_runtimes, namespace_target
+from noctaya_cli.deploy.target import may_create_runtimes, namespace_target, with_sharing_right
 from noctaya_cli.errors import ClusterError, OptionError
 from noctaya_cli.planner.engines import require_runtimes
 from noctaya_cli.planner.manifests import hub_aliases, with_labels
@@ -87,6 +87,8 @@ def _plan_and_apply(given: ModelSpec, run: RealRun) -> ModelSpec:
         return spec
     if "runtimes" in target.unreadable and not may_create_runtimes(run.cluster):
         require_runtimes(target)
+    if target.has_declared_cards:
+        target = with_sharing_right(target, run.cluster)
     plan, gateway = _plan(run, wanted, target)
     model = plan.changes[spec.name]
     keeps_choices = run.keep and wanted.last and not wanted.last.exact

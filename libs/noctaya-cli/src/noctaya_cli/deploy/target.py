@@ -10,6 +10,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
+from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.cluster import dra
 from noctaya_core.standby.problems import ENFORCE_LABEL
 from pydantic import ValidationError
@@ -17,16 +18,18 @@ from pydantic import ValidationError
 from noctaya_cli.cluster.access import SERVICES, Cluster, Reader, core_path
 from noctaya_cli.cluster.autoscalers import read_groups
 from noctaya_cli.cluster.node_keepers import CLUSTER_AUTOSCALER, Autoscalers
+from noctaya_cli.cluster.objects import path_of
 from noctaya_cli.cluster.queues import list_queues
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, OptionError
 from noctaya_cli.nodes.autoscaling import Autoscaling
-from noctaya_cli.nodes.labels import INSTANCE_TYPE, NVIDIA_GPU
+from noctaya_cli.nodes.labels import AMD_DEVICE_ID, INSTANCE_TYPE, NVIDIA_GPU
 from noctaya_cli.nodes.node_pools import NODE_POOLS, with_node_pools
 from noctaya_cli.nodes.offers import (
     HOSTNAME,
     Accelerator,
     Pool,
     read_nodes,
+    vendor_of,
     whole_devices,
 )
 from noctaya_cli.nodes.storage import growth_of, provisioning_problem
@@ -79,6 +82,7 @@ def read_target(cluster: Reader) -> Target:
         can_replace_caches=not schema or '"replaceStranded"' in schema,
         has_cache_copies=not schema or '"maxCopies"' in schema,
         has_read_ahead=not schema or '"readAhead"' in schema,
+        has_shared_cards=not schema or '"ExtendedResource"' in schema,
         has_concurrency=not schema or '"overflowAfter"' in schema,
         # No field came with that version, only these words in the description of scaling.concurrency.
         knows_spare_slots=not schema or "spare slots" in schema,
@@ -121,7 +125,28 @@ def namespace_target(cluster: Reader, namespace: str, *, dry_run: bool = False) 
         and _OPENSHIFT_USERS not in field(found, "metadata", "annotations"),
         limit_ranges=readable_items(cluster, core_path("limitranges", namespace)),
         quotas=readable_items(cluster, core_path("resourcequotas", namespace)),
+        runtime_by_service=_runtime_by_service(cluster, namespace) if target.has_declared_cards else {},
     )
+
+
+def _runtime_by_service(cluster: Reader, namespace: str) -> dict[str, str]:
+    """Name the runtime of each service with accelerators, in all namespaces if the user may list those."""
+    services = readable_items(cluster, f"{SERVICES}/llmservices")
+    services = services or readable_items(cluster, f"{SERVICES}/namespaces/{namespace}/llmservices")
+    return {
+        path_of(each): field(each, "spec", "runtime").get("name")
+        or field(each, "status").get("resolvedRuntime", "")
+        for each in services
+        if field(each, "spec", "resources").get("accelerators", 1)
+    }
+
+
+def with_sharing_right(target: Target, cluster: Cluster) -> Target:
+    """Find out whether the user may create a runtime that shares by memory, if the nodes allow for one."""
+    has_method = any(each.method for pool in target.pools for each in pool.accelerators.values())
+    if has_method or target.has_declared_cards:
+        return replace(target, may_add_sharing=may_create_runtimes(cluster))
+    return target
 
 
 def readable_items(cluster: Reader, path: str) -> tuple[Object, ...]:
@@ -244,9 +269,13 @@ def with_device_classes(
 
 def _claimed(node: Pool, name: str, devices: Sequence[dra.Device]) -> Accelerator:
     least = min(devices, key=lambda each: each.memory or 0)
-    own = whole_devices(name, len(devices), node.labels, ram=node.memory, product=least.product)
-    if least.memory:
-        own = replace(own, memory=least.memory, memory_source="its ResourceSlice")
+    labels = {**node.labels, AMD_DEVICE_ID: least.pci_id} if least.pci_id else node.labels
+    ram = node.memory // len(devices) if vendor_of(name) is Vendor.AMD else node.memory
+    own = whole_devices(
+        name, len(devices), labels, ram=ram, product=least.product, published=least.memory or 0
+    )
+    if own.needs_vulkan and not own.product:
+        own = replace(own, product=f"{name} {least.pci_id}".strip())  # tells it from a card without a name
     method = SharingMethod.DRA if all(each.shareable for each in devices) else None
     # Engines can't span MIG devices.
     return replace(own, method=method, claimed=least, count=1 if name.startswith("mig.") else own.count)

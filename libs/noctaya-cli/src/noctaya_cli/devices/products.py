@@ -3,6 +3,10 @@
 import re
 from typing import Final, NamedTuple
 
+from noctaya_api.v1alpha1.vendor import Vendor
+
+_MI300_TARGET: Final = "gfx942"
+
 
 class Product(NamedTuple):
     """A row of the table. Zero and empty values are unknown."""
@@ -51,12 +55,14 @@ PRODUCTS: Final = (
     Product(r"rtx 30[5-9]0|rtx a\d+", 0, (8, 6)),
     Product(r"rtx 40[5-9]0|rtx \d+ (sff )?ada", 0, (8, 9)),
     Product(r"rtx 50[5-9]0|rtx pro \d+", 0, (12, 0)),
-    # AMD, with the host's memory
-    Product("80[456]0s|strix halo|gfx1151", gfx="gfx1151", shares_host_memory=True),
-    Product("8[89]0m|gfx1150", gfx="gfx1150", shares_host_memory=True),
-    Product("7[468]0m|gfx1103", gfx="gfx1103", shares_host_memory=True),
-    Product("gfx90[29c]|gfx103[3567]|gfx115[23]", shares_host_memory=True),
-    Product("mi300a", gfx="gfx942", shares_host_memory=True),
+    # AMD, with the host's memory. The driver gives most of them no name, so their PCI device IDs count too.
+    Product("80[456]0s|strix halo|gfx1151|0x1586", gfx="gfx1151", shares_host_memory=True),
+    Product("8[89]0m|gfx1150|0x150e", gfx="gfx1150", shares_host_memory=True),
+    Product("7[468]0m|gfx1103|0x(15bf|15c8|190[01])", gfx="gfx1103", shares_host_memory=True),
+    Product("gfx90[29c]|0x(15d[8d]|15e7|163[68]|164c)", shares_host_memory=True),
+    Product("gfx103[3567]|0x(13c0|1435|1506|163f|164[de]|1681)", shares_host_memory=True),
+    Product("gfx115[23]|0x(1114|1902)", shares_host_memory=True),
+    Product("mi300a|0x74a0", gfx="gfx942", shares_host_memory=True),
     # AMD
     Product("mi100", 32, gfx="gfx908"),
     Product("mi210|mi250x?", 64, gfx="gfx90a"),  # an MI250 is two such devices
@@ -73,6 +79,11 @@ def find_product(name: str) -> Product:
     """The row for a name such as `Tesla-V100-SXM2-32GB` or `nvidia-l4`; an empty one if there is none."""
     words = " ".join(re.findall("[a-z0-9]+", name.lower()))
     return next((row for row in PRODUCTS if re.search(rf"\b({row.pattern})\b", words)), Product())
+
+
+def is_ryzen(vendor: Vendor | None, product: Product) -> bool:
+    """Tell whether a product is the GPU in one of AMD's processors for desktops and laptops."""
+    return vendor is Vendor.AMD and product.shares_host_memory and product.gfx != _MI300_TARGET
 
 
 def memory_by_name(name: str) -> int:

@@ -17,6 +17,7 @@ from noctaya_cli.cluster.node_keepers import Autoscalers, Keeper, pod_keepers
 from noctaya_cli.cluster.objects import OURS, path_of, seconds_since
 from noctaya_cli.cluster.pods import gateway_pods, is_ready
 from noctaya_cli.cluster.status import ask_gateways
+from noctaya_cli.doctor.card_checks import check_shared_cards
 from noctaya_cli.doctor.device_checks import demands_of, read_runtimes
 from noctaya_cli.doctor.reach_checks import check_reach
 from noctaya_cli.errors import NotAllowed
@@ -49,6 +50,7 @@ def check_nodes(cluster: Reader, services: Sequence[Object], *, now: datetime) -
         if key_of(node)[1] not in with_dra:
             yield from _check_plugin(node, now)
     yield from look(AREA, partial(_check_selectors, cluster, services, nodes, autoscalers))
+    yield from look(AREA, partial(check_shared_cards, cluster, services, nodes))
     if accelerated:
         yield from _check_use(cluster, services, accelerated, autoscalers, now)
     fixed = [node for node in accelerated if is_ready(node) and not autoscalers.of(node)]

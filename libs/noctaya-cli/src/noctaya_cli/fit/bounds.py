@@ -148,6 +148,29 @@ def spilling(fit: Fit, *, reserved: int) -> Fit:
     return replace(result, warnings=(*others, *fit_warnings(replace(result, layout=fit.layout))))
 
 
+def with_modest_cache(fit: Fit) -> Fit:
+    """Bound a lone model to the usual context, and its cache to at most half of the memory that is left."""
+    layout = fit.layout
+
+    def taken(tokens: int) -> int:
+        return size_of(bounded(fit, tokens)).device
+
+    most = usual_context(fit)
+    least = min(most, MIN_CONTEXT)
+    tokens = longest_context(fit, least=least, most=most, holds=lambda each: taken(each) <= layout.available)
+    tokens = tokens or (fit.context if _is_fixed(fit) else least)
+    spare = max(0, layout.available - taken(tokens))
+    return bounded(fit, tokens, more_cache=min(spare // 2, _FURTHER_CONTEXTS * layout.cache(tokens)))
+
+
+def leaving_the_rest(fit: Fit, rest: int) -> Fit:
+    """Make an engine that fills its device leave `rest` of it free, which may be idle but is not its own."""
+    use = fit.layout.use
+    if not use.takes_placement or fit.choice.margin >= use.margin + rest:
+        return fit
+    return replace(fit, choice=replace(fit.choice, is_bounded=True, margin=use.margin + rest))
+
+
 def within(fit: Fit, memory: int) -> tuple[Fit, Size]:
     """A lone model's fit and size when its user states its memory. Raises OptionError if that can't work."""
     layout, stated = fit.layout, f"memory: {size_text(memory)}"

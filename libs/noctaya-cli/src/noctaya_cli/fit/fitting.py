@@ -61,6 +61,8 @@ class Constraints:
     """The option or field by which the user has stated the host's memory; empty if it is all there is."""
     has_neighbours: bool = False
     """Whether other models may run on its devices at the same time."""
+    stays_on_device: bool = False
+    """Whether an engine that could spill gets a shorter context instead, and so needs no margin."""
 
 
 class ContextSource(Enum):
@@ -121,9 +123,12 @@ def fit(
     def layout_on(group: tuple[Device, ...]) -> Layout:
         first = group[0] if group else None
         stated_context = constraints.context or settings.context
+        use = traits.memory_use(model, first, constraints.build, line)
+        if constraints.stays_on_device and use.takes_placement:
+            use = replace(use, spills=False, margin=0)
         return Layout(
             model=model,
-            use=traits.memory_use(model, first, constraints.build, line),
+            use=use,
             settings=settings,
             devices=group,
             host_memory=host_memory,

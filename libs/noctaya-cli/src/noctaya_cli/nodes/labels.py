@@ -8,11 +8,12 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.cluster.cards import ASCEND_RESOURCE, GKE_PARTITION
 from noctaya_core.engine.description import Device
 
-from noctaya_cli.devices.products import find_product, memory_by_name, parse_version
+from noctaya_cli.devices.products import find_product, is_ryzen, memory_by_name, parse_version
 from noctaya_cli.text.sizes import GIB, MIB
 
 NVIDIA_GPU: Final = "nvidia.com/gpu"
 INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
+AMD_DEVICE_ID: Final = "amd.com/gpu.device-id"
 AWS_GROUPS: Final = ("karpenter.k8s.aws", "eks.amazonaws.com")
 """The prefixes of the labels of Karpenter on AWS, and of EKS Auto Mode."""
 AZURE_GROUP: Final = "karpenter.azure.com"
@@ -31,6 +32,8 @@ _CLOUD_MEMORY_LABELS: Final = (
 )
 _ASCEND_PRODUCT_LABELS: Final = ("huawei.com/npu.chip.name", "node.kubernetes.io/npu.chip.name")
 ASCEND_MEMORY_LABELS: Final = ("huawei.com/npu.chip.memory", "mind-cluster/npu-chip-memory")
+_CARVED_OUT: Final = 1.15
+"""An APU with so many times its node's RAM has got that memory from the firmware, and not from the node."""
 _INSTANCE_TYPES: Final = {
     Vendor.NVIDIA: {
         # AWS
@@ -89,19 +92,35 @@ def instance_product(labels: Mapping[str, str], vendor: Vendor = Vendor.NVIDIA) 
     return next((product for pattern, product in types.items() if re.fullmatch(pattern, instance)), "")
 
 
-def read_device(resource: str, vendor: Vendor, labels: Mapping[str, str], *, ram: int) -> tuple[Device, str]:
-    """One device behind a resource, and the source of its memory. `ram` is the node's, for each device."""
+def full_name(resource: str, vendor: Vendor, labels: Mapping[str, str]) -> str:
+    """Join all that names a device, from the whole card to its slice, since the last size counts."""
+    named = next(iter(product_label(resource, labels).values()), "")
+    device_id = labels.get(AMD_DEVICE_ID, "").removeprefix("0x") if vendor is Vendor.AMD else ""
+    partition = labels.get(GKE_PARTITION, "")
+    return f"0x{device_id} {instance_product(labels, vendor)} {named} {partition} {resource}"
+
+
+def read_device(
+    resource: str, vendor: Vendor, labels: Mapping[str, str], *, ram: int, published: int = 0
+) -> tuple[Device, str]:
+    """One device behind a resource, and the source of its memory.
+
+    `ram` is the node's, for each device. `published` is the memory in the device's ResourceSlice.
+    """
     named = next(iter(product_label(resource, labels).values()), "")
     built_in = instance_product(labels, vendor)
-    # From the whole card to its slice, since the last size counts.
-    name = f"{built_in} {named} {labels.get(GKE_PARTITION, '')} {resource}"
+    name = full_name(resource, vendor, labels)
     product = find_product(name)
-    memory, source = _stated_memory(resource, labels)
+    memory, source = (published, "its ResourceSlice") if published else _stated_memory(resource, labels)
     if not memory and (memory := memory_by_name(name)):
         source = "its name" if named or not built_in else "its instance type"
-    # AMD's driver maps half of the RAM by default, unless the firmware has set more aside.
-    if product.shares_host_memory and (usable := ram // 2 if vendor is Vendor.AMD else ram) > memory:
-        memory, source = usable, "the node's RAM"
+    is_carved_out = is_ryzen(vendor, product) and 0 < ram * _CARVED_OUT < memory
+    is_integrated = product.shares_host_memory and not is_carved_out
+    # AMD's driver maps half of the RAM by default.
+    least = ram // 2 if vendor is Vendor.AMD else ram
+    if is_integrated and ram and not least <= memory <= ram:
+        memory = min(max(memory, least), ram)
+        source = "the node's RAM"
     capability, driver = product.capability, parse_version(labels.get(f"{resource}.driver-version", ""))
     if vendor is Vendor.NVIDIA:
         capability = _version(labels, f"{NVIDIA_GPU}.compute", "major", "minor") or capability
@@ -111,7 +130,7 @@ def read_device(resource: str, vendor: Vendor, labels: Mapping[str, str], *, ram
         vendor=vendor,
         product=named or built_in,
         memory=memory,
-        shares_host_memory=product.shares_host_memory,
+        shares_host_memory=is_integrated,
         capability=capability if vendor is Vendor.NVIDIA and len(capability) > 1 and any(capability) else (),
         gfx=product.gfx,
         driver=driver,

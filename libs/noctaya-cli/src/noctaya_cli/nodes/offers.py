@@ -13,6 +13,7 @@ from noctaya_core.cluster.cards import (
     AMD_PARTITION_LABELS,
     AMD_RESOURCE,
     ASCEND_RESOURCE,
+    GPU_MEMORY,
     VOLCANO,
     Cards,
     label_prefix,
@@ -21,19 +22,27 @@ from noctaya_core.cluster.cards import (
 )
 from noctaya_core.engine.description import Device
 
-from noctaya_cli.devices.products import memory_by_name
+from noctaya_cli.devices.products import find_product, is_ryzen, memory_by_name
 from noctaya_cli.nodes.autoscaling import Autoscaling, admits, autoscaling_of, lasting_selector
-from noctaya_cli.nodes.labels import ASCEND_MEMORY_LABELS, INSTANCE_TYPE, product_label, read_device
+from noctaya_cli.nodes.labels import (
+    AMD_DEVICE_ID,
+    ASCEND_MEMORY_LABELS,
+    INSTANCE_TYPE,
+    full_name,
+    product_label,
+    read_device,
+)
 from noctaya_cli.text.sizes import MIB
 
 HOSTNAME: Final = "kubernetes.io/hostname"
 VOLCANO_GPU: Final = VOLCANO.count
+_INTEL_GPU: Final = re.compile(r"gpu\.intel\.com(/(i915|xe))?")
 _VENDORS: Final = {
     Vendor.NVIDIA: re.compile(
         r"nvidia\.com/(gpu|mig-[\w.+-]+?)(\.shared)?|volcano\.sh/vgpu-number|gpu\.nvidia\.com"
     ),
     Vendor.AMD: re.compile(rf"{AMD_RESOURCE.pattern}|gpu\.amd\.com"),
-    Vendor.INTEL: re.compile(r"gpu\.intel\.com/(i915|xe)|habana\.ai/gaudi|gpu\.intel\.com"),
+    Vendor.INTEL: re.compile(rf"{_INTEL_GPU.pattern}|habana\.ai/gaudi"),
     Vendor.ASCEND: ASCEND_RESOURCE,
 }
 _WELL_KNOWN: Final = re.compile(
@@ -69,6 +78,8 @@ class Accelerator:
     """Bytes that the product is known to have, if a sharing plugin advertises clearly more; else 0."""
     product: str = ""
     shares_host_memory: bool = False
+    needs_vulkan: bool = False
+    """Whether llama.cpp reaches it through Vulkan, and not through its vendor's own libraries."""
     capability: tuple[int, ...] = ()
     gfx: str = ""
     driver: tuple[int, ...] = ()
@@ -80,6 +91,8 @@ class Accelerator:
     """Among how many Pods each device is shared, by time-slicing or MPS."""
     mps: bool = False
     """Whether each of them is limited to its part of the memory."""
+    may_be_shares: bool = False
+    """Whether `count` is probably one device, offered several times."""
     sliced_cards: int = 0
     """How many whole cards are behind the shares; 0 if there are no shares, or the node doesn't say."""
     method: SharingMethod | None = None
@@ -88,6 +101,8 @@ class Accelerator:
     """MiB in the unit by which `method` counts."""
     slots: int = 0
     """The most Pods on each device that is shared; 0 if no limit is known."""
+    declared: int = 0
+    """With the method ExtendedResource: the bytes of the card that models may use together."""
     claimed: dra.Device | None = None
     """The smallest device, if `resource` is a DeviceClass."""
 
@@ -110,7 +125,12 @@ class Accelerator:
     @property
     def time_sliced(self) -> bool:
         """Whether several Pods get each device, and any of them may use all its memory."""
-        return (self.shares > 1 or self.resource.endswith(".shared")) and not self.mps
+        return (self.shares > 1 or self.resource.endswith(".shared")) and not (self.mps or self.method)
+
+    @property
+    def memory_for_models(self) -> int:
+        """Bytes of each device that models may use together; 0 if unknown."""
+        return min(filter(None, (self.memory, self.declared)), default=0)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -128,6 +148,8 @@ class Pool:
     """Those that keep Pods away."""
     accelerators: Mapping[str, Accelerator] = field(default_factory=dict)
     """By resource name; every extended resource, since a runtime may name any."""
+    gpu_memory: int | None = None
+    """Bytes of its one shared card that its owner gives the models; None if that is not declared."""
     cards: tuple[Device, ...] = ()
     """The accelerators of this machine, which may differ from each other. A node's are only counted."""
     distribution: str = ""
@@ -168,6 +190,11 @@ class Pool:
 def vendor_of(resource: str) -> Vendor | None:
     """The vendor of a well-known accelerator resource or DeviceClass."""
     return next((vendor for vendor, names in _VENDORS.items() if names.fullmatch(resource)), None)
+
+
+def is_intel_gpu(resource: str) -> bool:
+    """Tell whether a resource or DeviceClass stands for Intel's graphics, integrated or on a card."""
+    return bool(_INTEL_GPU.fullmatch(resource))
 
 
 def read_nodes(objects: Iterable[Mapping[str, Any]]) -> tuple[Pool, ...]:
@@ -215,6 +242,7 @@ def _node(raw: Mapping[str, Any]) -> Pool:
     ram = int(amount_of(allocatable.get("memory")))
     taints = (raw.get("spec") or {}).get("taints") or ()
     counts = {name: int(amount_of(amount)) for name, amount in allocatable.items() if "/" in name}
+    gpu_memory = counts.pop(GPU_MEMORY, None)
     return Pool(
         name=str(metadata.get("name")),
         cpu=amount_of(allocatable.get("cpu")),
@@ -226,6 +254,7 @@ def _node(raw: Mapping[str, Any]) -> Pool:
             for name, count in counts.items()
             if count > 0
         },
+        gpu_memory=gpu_memory,
         distribution=distribution,
         needs_nvidia_class=bool(distribution) and _has_optional_nvidia_handler(raw),
         autoscaling=autoscaling_of(labels),
@@ -297,14 +326,18 @@ def _registered(cards: Cards, labels: Mapping[str, str], *, ram: int) -> Acceler
 
 
 def whole_devices(
-    resource: str, count: int, labels: Mapping[str, str], *, ram: int, product: str = ""
+    resource: str, count: int, labels: Mapping[str, str], *, ram: int, product: str = "", published: int = 0
 ) -> Accelerator:
-    """Describe devices of a resource or DeviceClass. Their driver's `product` wins over the labels'."""
+    """Describe devices of a resource or DeviceClass. What their driver says wins over the labels."""
     is_class = "/" not in resource
     vendor = vendor_of(resource) or (Vendor.NVIDIA if is_class else Vendor.CPU)
     prefix = f"{vendor}.com/gpu" if is_class else label_prefix(resource)
     named = {f"{prefix}.product": product} if product else {}
-    device, source = read_device(prefix, vendor, {**labels, **named}, ram=ram)
+    device, source = read_device(prefix, vendor, {**labels, **named}, ram=ram, published=published)
+    is_apu = is_ryzen(vendor, find_product(full_name(prefix, vendor, {**labels, **named})))
+    selector = card_selector(prefix, labels)
+    if is_apu and not (selector or is_class) and AMD_DEVICE_ID in labels:
+        selector = {AMD_DEVICE_ID: labels[AMD_DEVICE_ID]}  # its runtime has another image than a card's
     return Accelerator(
         resource=resource,
         count=count,
@@ -316,7 +349,8 @@ def whole_devices(
         capability=device.capability,
         gfx=device.gfx,
         driver=device.driver,
-        selector=card_selector(prefix, labels),
+        needs_vulkan=is_apu or is_intel_gpu(resource),
+        selector=selector,
     )
 
 

@@ -7,6 +7,7 @@ from typing import Final
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.cluster.cards import GPU_MEMORY
 from noctaya_core.engine.description import Format, Model
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.settings import CommandLine
@@ -22,6 +23,7 @@ from noctaya_cli.nodes.autoscaling import NODE_POOL
 from noctaya_cli.nodes.offers import Pool, vendor_of
 from noctaya_cli.planner.access import reserving_taints, taint_advice
 from noctaya_cli.planner.arguments import check_arguments, divide_arguments
+from noctaya_cli.planner.card_notes import slice_remedies
 from noctaya_cli.planner.engines import (
     find_engines,
     installed_engine,
@@ -33,6 +35,7 @@ from noctaya_cli.planner.gpu_lists import (
     count_advice,
 )
 from noctaya_cli.planner.images import default_image
+from noctaya_cli.planner.integrated import is_render_node
 from noctaya_cli.planner.notes import STAYS_ON_CPUS, hardware_text
 from noctaya_cli.planner.placement import Placement, place, placements, room_order
 from noctaya_cli.planner.rented import where_advice
@@ -159,6 +162,8 @@ def _best_on_cluster(
         raise OptionError("\n".join((refusal, *count_advice(engines))))
     if 0 < (room := best.device_memory if best.count else best.pool.memory) < spec.memory:
         where = "an accelerator" if best.count else "the largest node"
+        if best.accelerator and best.accelerator.declared == room:
+            where = f"the {GPU_MEMORY} of node {best.pool.name}"
         raise OptionError(f"`memory` is {size_text(spec.memory)}, but {where} has {size_text(room)}")
     better = () if best.is_roomy else _with_room(best, models, engines, target)
     warnings = (*best.fit.warnings, *(f"with more room: {each}" for each in better))
@@ -200,6 +205,7 @@ def _best(candidates: Iterable[Placement], families: Sequence[Family], former: s
         return (
             each.fit.is_tight,
             not each.is_roomy,
+            is_render_node(each.engine) and each.engine.runtime.name != former,
             0 < stated < each.device_memory,  # --accelerator-memory overrules a label only if it must
             not each.engine.shares_memory,
             rent_order(each),
@@ -232,6 +238,8 @@ def _refusal(
     on_cpus, standby = any(each.is_roomy for each in cpus), spec.option("standby")
     if unknown := next((each for each in candidates if each.memory_is_unknown and each.result.layout), None):
         cause = f"node {unknown.pool.name} doesn't say how much memory its {unknown.engine.resource} has"
+        if unknown.engine.needs_size:
+            cause += f" in all, and {unknown.traits.title}'s limit is a part of that"
         if reason := target.unreadable.get("nodes"):
             cause = f"the cluster's accelerators are unknown: {reason}"
         elif unknown.engine.assumed:
@@ -281,6 +289,7 @@ def _with_room(
 
     if spec.accelerators and (free := roomy(replace(spec, accelerators=None))):
         yield f"more accelerators: --accelerators {free.count}"
+    yield from slice_remedies(closest)
     if closest.sleepers and layout:
         for others in range(min(closest.sleepers, _MOST_SLEEPERS), 0, -1):
             share = awake_share(closest.family, layout.memories[0], others, target.defaults)
@@ -332,6 +341,8 @@ def _nowhere(
         return
     if counts and spec.accelerators != 0:
         yield f"no suitable node has that many accelerators for one Pod; the most is {max(counts)}"
+        if any(each.needs_size for each in engines):
+            yield f"a node that offers {GPU_MEMORY} counts as one card"
         return
     nodes = [node for node in target.pools if node.matches(spec.selector)]
     is_reserved = bool(nodes) and all(reserving_taints(each) and not each.is_coming for each in nodes)

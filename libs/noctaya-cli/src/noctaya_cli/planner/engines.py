@@ -22,6 +22,7 @@ from noctaya_cli.nodes.autoscaling import late_labels
 from noctaya_cli.nodes.labels import NVIDIA_GPU
 from noctaya_cli.nodes.node_pools import described_node
 from noctaya_cli.nodes.offers import VOLCANO_GPU, Accelerator, Pool, tolerates, vendor_of
+from noctaya_cli.nodes.shared_card import is_declared
 from noctaya_cli.planner.absent import with_absent_nodes
 from noctaya_cli.planner.access import (
     access_notes,
@@ -42,10 +43,12 @@ from noctaya_cli.planner.gpu_lists import (
     unseen_notes,
 )
 from noctaya_cli.planner.images import default_image
+from noctaya_cli.planner.integrated import is_render_node, with_render_node, without_unasked_gpus
 from noctaya_cli.planner.kinds import runtime_name
 from noctaya_cli.planner.namespace_rules import admitted_engines
 from noctaya_cli.planner.rented import blocking_labels
 from noctaya_cli.planner.schedulers import asked_scheduler, has_scheduler
+from noctaya_cli.planner.shared_cards import shared_kinds, with_one_way_of_sharing, with_shared_card
 from noctaya_cli.planner.spec import NO_RUNTIME_CLASS, ModelSpec, short_digest
 from noctaya_cli.planner.target import START_SECONDS, Engine, Object, Target, image_engine
 from noctaya_cli.shipped import shipped
@@ -111,6 +114,9 @@ def find_engines(
         ]
     if spec.standby:
         engines = [_for_standby(each) for each in engines if _allows_standby(each, spec)]
+    before = target.engine(former)
+    engines = without_unasked_gpus(engines, spec, before)
+    engines = with_one_way_of_sharing(engines, spec, target, before)
     engines = with_absent_nodes(engines, spec, target, former)
     return [
         replace(_with_notes(each, spec, target), shares_memory=_shares_memory(each, spec, target))
@@ -124,6 +130,7 @@ def may_share_memory(spec: ModelSpec, target: Target) -> bool:
     devices = (each for pool in target.pools for each in pool.accelerators.values())
     return (
         bool(spec.standby)
+        or target.has_declared_cards
         or any(each.method for each in target.engines)
         or any(each.method for each in devices)
     )
@@ -226,18 +233,27 @@ def _with_pools(engine: Engine, target: Target, *, lenient: bool = False) -> Eng
         and pool.matches(accelerator.node_labels)
         and not pool.untolerated(tolerated)
     )
-    return replace(engine, pools=tuple(suitable))
+    return replace(engine, pools=tuple(_as_seen_by(engine, pool) for pool in suitable))
+
+
+def _as_seen_by(engine: Engine, pool: Pool) -> Pool:
+    """Complete a pool's accelerator with what only the runtime tells."""
+    if engine.needs_size:
+        return with_shared_card(pool, engine.resource)
+    return with_render_node(pool, engine.resource) if is_render_node(engine) else pool
 
 
 def _has_devices_for(pool: Pool, engine: Engine) -> bool:
     """Tell whether a pool has an engine's accelerators. No GPU is rented unasked for an engine on CPUs."""
+    if engine.needs_size:
+        return is_declared(pool, engine.resource)
     if engine.resource:
         return engine.resource in pool.accelerators
     return bool(engine.runtime.spec.accelerator.node_labels) or not (pool.is_coming and pool.accelerators)
 
 
 def _with_notes(engine: Engine, spec: ModelSpec, target: Target) -> Engine:
-    notes = [note("access", text) for text in access_notes(engine, spec, target)]
+    notes = [*engine.notes, *(note("access", text) for text in access_notes(engine, spec, target))]
     notes += unseen_notes(engine)
     if target.is_restricted and engine.manifest:
         notes.append(
@@ -264,6 +280,8 @@ def _allows_standby(engine: Engine, spec: ModelSpec) -> bool:
 
 
 def _shares_memory(engine: Engine, spec: ModelSpec, target: Target) -> bool:
+    if engine.needs_size:
+        return True
     if target.has_old_crds or not (spec.from_file and engine.resource):
         return False
     if engine.manifest and not target.may_add_sharing:
@@ -331,12 +349,14 @@ def _new_runtimes(spec: ModelSpec, target: Target, families: Sequence[Family]) -
         own = _own_settings(spec, family)
         digests = {key: short_digest(value, 16) for key, value in own.items() if value}
         labels = {"labels": digests} if digests else {}
-        for accelerator, nodes in (*hardware, (None, for_cpus)):
+        for accelerator, nodes in (*hardware, *shared_kinds(hardware, target), (None, for_cpus)):
             if (fields := _new_spec(family, accelerator, spec.image, spec.image_registry)) is None:
                 continue
             # A model that can run on CPUs stays there if AMD's labeller doesn't state the cards' memory.
             is_unsized = accelerator and not (accelerator.memory or spec.accelerator_memory or spec.image)
-            if is_unsized and fields["vendor"] == Vendor.AMD and FAMILIES[family].splits_layers:
+            is_declared_card = accelerator and accelerator.method is SharingMethod.EXTENDED_RESOURCE
+            may_stay = fields["vendor"] == Vendor.AMD and FAMILIES[family].splits_layers
+            if is_unsized and may_stay and not is_declared_card:
                 continue
             fields = with_variables(fields, _variables(spec, family))
             fields |= {"keepImage": True} if spec.keep_image and not target.has_old_crds else {}
@@ -400,7 +420,7 @@ def _new_spec(family: Family, accelerator: Accelerator | None, image: str, regis
     resource = accelerator.resource if accelerator else ""
     if not suits_hardware(family, image, resource):
         return None
-    container["image"] = image or default_image(family, vendor, registry)
+    container["image"] = image or default_image(family, vendor, registry, accelerator)
     if not container["image"]:
         return None
     fields = with_variables(fields, library_variables(container["image"]))

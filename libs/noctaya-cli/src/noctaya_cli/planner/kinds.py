@@ -36,9 +36,13 @@ def kinds_of(nodes: Sequence[Pool]) -> list[tuple[Accelerator, list[Pool]]]:
     found = [
         (each, node) for node in nodes for each in node.accelerators.values() if vendor_of(each.resource)
     ]
-    # A device plugin and a DRA driver on one node would hand out the same devices twice.
-    with_plugin = {node.name for each, node in found if not each.claimed}
-    found = [(each, node) for each, node in found if not (each.claimed and node.name in with_plugin)]
+    # One vendor's device plugin and DRA driver on a node would hand out the same devices twice.
+    with_plugin = {(node.name, vendor_of(each.resource)) for each, node in found if not each.claimed}
+    found = [
+        (each, node)
+        for each, node in found
+        if not (each.claimed and (node.name, vendor_of(each.resource)) in with_plugin)
+    ]
     kinds: dict[tuple[str, ...], tuple[Accelerator, list[Pool]]] = {}
     for each, node in _selected_by_card(found):
         # A running node shows how the cards of its successors will be offered, such as time-sliced.

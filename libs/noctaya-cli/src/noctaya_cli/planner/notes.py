@@ -5,15 +5,19 @@ from typing import Final
 
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.cluster.cards import GPU_MEMORY
 from noctaya_core.engine.description import Format, Launch
 from noctaya_core.engine.probes import startup_budget
 
 from noctaya_cli.fit.estimate import HOST_SHARE
 from noctaya_cli.fit.fit_text import fit_rows
 from noctaya_cli.planner.autopilot import autopilot_notes
+from noctaya_cli.planner.card_notes import card_notes
 from noctaya_cli.planner.drivers import driver_notes, library_notes
 from noctaya_cli.planner.engines import nodes_left
+from noctaya_cli.planner.integrated import unused_gpu_notes
 from noctaya_cli.planner.manifests import cache_strategy, load_minutes
+from noctaya_cli.planner.namespace_rules import device_group_notes
 from noctaya_cli.planner.placement import Placement
 from noctaya_cli.planner.rented import any_card_notes, blocked_notes, rented_notes, storage_notes
 from noctaya_cli.planner.target import Object, Target
@@ -55,6 +59,7 @@ def cluster_notes(
     yield from storage_notes(service, target)
     yield from driver_notes(engine)
     yield from library_notes(engine, target)
+    yield from device_group_notes(engine)
     yield from autopilot_notes(engine, placement.spec, service, target)
     for name, value in () if engine.manifest else launch.env.items():
         yield note("variable", f"the runtime {runtime.name} lacks {name}={value}, which the model may need")
@@ -70,6 +75,9 @@ def cluster_notes(
             f"if you mean a pool that has no node now, name it with {placement.spec.option('nodeSelector')}",
         )
     yield from _scaled_memory_notes(placement)
+    yield from card_notes(placement, service, target)
+    if not placement.count:
+        yield from unused_gpu_notes(placement.spec, target, is_new=not former)
     if (budget := startup_budget(runtime)) <= 60 * (minutes := load_minutes(placement.model)):
         yield note(
             "slow-start",
@@ -146,8 +154,8 @@ def unshared_notes(placements: Mapping[str, Placement]) -> Iterator[Note]:
         )
         yield note(
             "together",
-            "  to divide a GPU by memory, a runtime needs accelerator.sharing.method (HAMi, Volcano's vGPU "
-            "or DRA with consumable capacity), or time-slicing with `standby`",
+            f"  to divide a GPU by memory, its node needs the resource {GPU_MEMORY}, HAMi, Volcano's vGPU, "
+            "DRA with consumable capacity, or time-slicing with `standby`",
         )
 
 
@@ -160,9 +168,14 @@ def hardware_text(placement: Placement) -> str:
             if node.memory and not (layout and layout.host_is_budget)
             else "CPUs"
         )
+    if device.declared:
+        declared = f"{size_text(device.declared)} for models, by {GPU_MEMORY}"
+        return f"{placement.count} x {device.product or device.resource} ({declared})"
     whole = max(device.memory, placement.device_memory)
     source = device.memory_source if device.memory == whole else placement.spec.option("acceleratorMemory")
     shared = f", shared by {device.shares} Pods" if device.shares > 1 else ""
+    if device.shares_host_memory and not device.memory:
+        shared += "; integrated, so it is the node's RAM"
     part = layout.available / placement.count / whole if layout else 1
     counted = f"{part:.0%} of {size_text(whole)}, by {source}{shared}"
     return f"{placement.count} x {device.product or device.resource} ({counted})"

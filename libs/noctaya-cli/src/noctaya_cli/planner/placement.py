@@ -147,7 +147,14 @@ class Placement:
     @property
     def memory_is_unknown(self) -> bool:
         """Whether a node's accelerator has unknown memory. A machine can just try, so it is trusted."""
+        if self.engine.needs_size and self.traits.sizing.memory_fraction.flags:
+            return not self.knows_card_total  # its limit is a part of that
         return bool(self.count) and not (self.device_memory or self.pool.cards)
+
+    @property
+    def knows_card_total(self) -> bool:
+        """Whether a label or the user has stated the whole memory of a node's accelerator."""
+        return bool(self.spec.accelerator_memory or (self.accelerator and self.accelerator.memory))
 
     @property
     def is_usable(self) -> bool:
@@ -223,8 +230,10 @@ def place(
     if count:
         accelerator = pool.accelerators[engine.resource]
         sleepers = standby.most_sleepers(target, accelerator, 0) if spec.standby else 0
-        device, memory = _node_device(spec, engine, accelerator, is_awake_alone=bool(sleepers))
-        if unshared:
+        device, memory = _node_device(spec, engine, pool, is_awake_alone=bool(sleepers))
+        if engine.needs_size:
+            device, memory = _shared_card(spec, engine, accelerator, unshared=unshared)
+        elif unshared:
             sharing = engine.runtime.spec.accelerator.sharing
             stated = int(sharing.device_memory.amount) if sharing and sharing.device_memory else 0
             usable = spec.accelerator_memory or min(stated, device.memory)
@@ -239,6 +248,10 @@ def place(
         split = binding.split if binding.is_only_count else ()
         constraints = replace(constraints, line=line, is_bound=True, split=split)
     result = fit(model, engine.family, devices, host, constraints)
+    if count and engine.needs_size:
+        # As with a stated `memory`, a model leaves the card only if no useful context fits there.
+        unspilled = fit(model, engine.family, devices, host, replace(constraints, stays_on_device=True))
+        result = unspilled if isinstance(unspilled, Fit) and not unspilled.is_tight else result
     bound_to = result.choice.devices if constraints.is_bound and isinstance(result, Fit) else ()
     return Placement(
         spec=spec,
@@ -315,19 +328,22 @@ def _for_each_count(spec: ModelSpec, model: Model, engine: Engine, target: Targe
 
     def available(pool: Pool) -> int:
         accelerator = pool.accelerators[engine.resource]
-        if not spec.standby:
+        if not (spec.standby or accelerator.may_be_shares):
             return accelerator.count
         # Two shares may be of one card, so a model gets several only if the user asks.
         return max(accelerator.count, accelerator.sliced_cards) if asked else 1
+
+    def roomiest_first(pool: Pool) -> tuple[int, int, str]:
+        return (-pool.accelerators[engine.resource].declared, -pool.memory, pool.name)
 
     listed = [pools for pools in pools_by_value(engine).values() if pools]
     most = min(_MOST_ACCELERATORS, *(max(map(available, pools)) for pools in (engine.pools, *listed)))
     if asked and asked > most:
         return
     for count in [asked] if asked else device_counts(model, engine.traits, most):
-        # The scheduler passes over a node without the RAM, but not one with a smaller device.
+        # The scheduler passes over a node without the RAM or the declared memory, but not a smaller device.
         kinds: dict[tuple[Device, int, bool], list[Pool]] = {}
-        for pool in sorted(engine.pools, key=lambda pool: (-pool.memory, pool.name)):
+        for pool in sorted(engine.pools, key=roomiest_first):
             if available(pool) >= count:
                 accelerator = pool.accelerators[engine.resource]
                 kinds.setdefault((accelerator.device(), accelerator.shares, pool.is_coming), []).append(pool)
@@ -472,14 +488,30 @@ def _with_selected_task(
     return model
 
 
-def _node_device(
-    spec: ModelSpec, engine: Engine, accelerator: Accelerator, *, is_awake_alone: bool
-) -> tuple[Device, int]:
+def _node_device(spec: ModelSpec, engine: Engine, pool: Pool, *, is_awake_alone: bool) -> tuple[Device, int]:
     """Describe one device of a node, and return the bytes of it that the model may use."""
+    accelerator = pool.accelerators[engine.resource]
     device = accelerator.device(engine.runtime.spec.vendor)
-    memory = spec.accelerator_memory or device.memory // (1 if is_awake_alone else accelerator.shares)
+    # The scheduler counts an integrated GPU's memory as RAM, so its time slices need not divide it.
+    is_counted = device.shares_host_memory and not accelerator.mps
+    parts = 1 if is_awake_alone or is_counted else accelerator.shares
+    memory = spec.accelerator_memory or device.memory // parts
+    if device.shares_host_memory and pool.memory:
+        memory = min(memory, pool.memory)
     device = replace(device, memory=max(device.memory, memory))
     return device, min(spec.memory, device.memory) or memory
+
+
+def _shared_card(spec: ModelSpec, engine: Engine, card: Accelerator, *, unshared: bool) -> tuple[Device, int]:
+    """Describe a card whose memory the scheduler counts, and return the bytes that the model may use."""
+    device = card.device(engine.runtime.spec.vendor)
+    usable = min(filter(None, (card.memory_for_models, spec.accelerator_memory)), default=0)
+    if not engine.traits.sizing.memory_fraction.flags:
+        # Its context and its layers keep such an engine within a size, whatever else the card has.
+        return replace(device, memory=usable), usable
+    total = card.memory or max(spec.accelerator_memory, card.declared)
+    device = replace(device, memory=total, free_memory=usable)
+    return device, usable if unshared else min(spec.memory, usable) or usable
 
 
 def _share(engine: Engine, device: Device, memory: int, sleepers: int, target: Target) -> float:

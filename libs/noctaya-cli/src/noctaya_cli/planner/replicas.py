@@ -147,7 +147,9 @@ def _on_node(engine: Engine, fields: Object, pool: Pool) -> int:
     if not engine.resource:
         return 1 if math.isinf(by_ram) else int(by_ram)
     device, part = pool.accelerators[engine.resource], _bytes(fields, "resources.fraction")
-    on_each = device.memory // part if part and device.memory and not device.time_sliced else 1
+    whole = device.memory_for_models
+    on_each = whole // part if part and whole and not device.time_sliced else 1
+    on_each = min(on_each, device.slots or on_each)
     return int(min(by_ram, device.pods * on_each // _accelerators(fields)))
 
 
@@ -155,7 +157,7 @@ def _need(engine: Engine, fields: Object) -> float:
     """Measure one replica in accelerators, or on CPUs in bytes of RAM."""
     if not engine.resource:
         return _bytes(fields, "resources")
-    whole = max(pool.accelerators[engine.resource].memory for pool in engine.pools)
+    whole = max(pool.accelerators[engine.resource].memory_for_models for pool in engine.pools)
     part = _bytes(fields, "resources.fraction")
     return _accelerators(fields) * (min(1, part / whole) if part and whole else 1)
 

@@ -20,11 +20,14 @@ from noctaya_cli.fit.bounds import (
     MOST_HELPERS,
     Member,
     bounded,
+    leaving_the_rest,
     on_virtual_device,
     size_of,
     size_together,
+    spilling,
     usual_context,
     why_unbounded,
+    with_modest_cache,
     within,
 )
 from noctaya_cli.fit.estimate import HOST_SHARE
@@ -59,7 +62,24 @@ def size_models(
             sized |= group.resized({name: before[name] for name in group.models if name in before})
         if not (target.is_machine or group.models.keys().isdisjoint(edited)):
             notes += map(partial(note, "together"), group.lines(sized))
+    for name, each in sized.items():
+        if each.engine.needs_size and each.size is None:
+            sized[name] = _with_own_size(each, target)
     return sized, notes
+
+
+def _with_own_size(placement: Placement, target: Target) -> Placement:
+    """Size a model on a shared card that has got no size beside others. It leaves room for later models."""
+    whole = placement.unshared
+    assert whole is not None
+    room = whole.device_memory // MIB * MIB
+    if reason := _why_whole(placement):
+        fit = placement.fit
+        notes = (*placement.notes, note("alone", f"it takes all the declared memory, as {reason}"))
+        return _with_slack(replace(placement, notes=notes), fit, replace(size_of(fit), device=room), target)
+    fit = spilling(whole.fit, reserved=0) if whole.fit.estimate.spilled else with_modest_cache(whole.fit)
+    size = size_of(fit)
+    return _with_slack(placement, fit, replace(size, device=min(size.device, room)), target)
 
 
 def with_stated_size(placement: Placement, target: Target) -> Placement:
@@ -70,6 +90,11 @@ def with_stated_size(placement: Placement, target: Target) -> Placement:
     fit, size = within(whole.fit, placement.spec.memory)
     if placement.unshared and why_unbounded(whole.fit) and not placement.engine.is_virtual:
         fit = placement.fit  # held by the engine's fraction
+    return _with_slack(placement, fit, size, target)
+
+
+def _with_slack(placement: Placement, fit: Fit, size: Size, target: Target) -> Placement:
+    """Give a model a size that no group has chosen, with RAM beyond its estimate."""
     most = target.defaults.host_slack
     slack = min(most, placement.pool.memory // _SLACK_PART or most)
     return _with_size(placement, fit, replace(size, host=max(size.host + slack, placement.standby_memory)))
@@ -306,6 +331,8 @@ def _with_size(placement: Placement, fit: Fit, size: Size, indices: Sequence[int
         unit = memory_unit(placement.engine.runtime)
         size = replace(size, device=math.ceil(size.device / unit) * unit)
         fit = on_virtual_device(fit, size.device)
+    if placement.engine.needs_size and device and fit.estimate.spilled:
+        fit = leaving_the_rest(fit, (device.memory or placement.spec.accelerator_memory) - size.device)
     if placement.is_bound:
         return replace(placement, result=fit, size=size)
     cards = [card for index, card in enumerate(placement.pool.cards) if index in indices]

@@ -124,6 +124,11 @@ class Engine:
         return self.method in {SharingMethod.HAMI, SharingMethod.VOLCANO}
 
     @property
+    def needs_size(self) -> bool:
+        """Whether each of its Pods must request a part of a shared card, even one that is alone there."""
+        return self.method is SharingMethod.EXTENDED_RESOURCE
+
+    @property
     def is_rented(self) -> bool:
         """Whether an autoscaler may add and remove the nodes of its Pods."""
         return any(pool.autoscaling for pool in self.pools)
@@ -213,6 +218,8 @@ class Target:
     """Whether the CRDs have cache.maxCopies."""
     has_read_ahead: bool = True
     """Whether the CRDs have cache.readAhead."""
+    has_shared_cards: bool = True
+    """Whether the CRDs have the sharing method ExtendedResource."""
     has_remote_models: bool = True
     """Whether the CRDs have remote models and fallbacks."""
     has_common_metadata: bool = True
@@ -237,6 +244,8 @@ class Target:
     """Whether the user may create a runtime that shares by memory, where the existing ones don't."""
     is_restricted: bool = False
     """Whether the namespace enforces the Pod Security level restricted."""
+    runtime_by_service: Mapping[str, str] = field(default_factory=dict)
+    """For the services with accelerators, by NAMESPACE/NAME. They are read only where a card is declared."""
     limit_ranges: tuple[Object, ...] = ()
     quotas: tuple[Object, ...] = ()
     queues: Mapping[str, Queue] | None = None
@@ -251,6 +260,11 @@ class Target:
     def has_rented_nodes(self) -> bool:
         """Whether the cluster may have pools that are empty now."""
         return KARPENTER_POOLS in self.unreadable or any(pool.autoscaling for pool in self.pools)
+
+    @property
+    def has_declared_cards(self) -> bool:
+        """Whether a node declares the memory of a shared card."""
+        return any(pool.gpu_memory is not None for pool in self.pools)
 
     def engine(self, name: str) -> Engine | None:
         """Find the engine whose runtime has this name."""

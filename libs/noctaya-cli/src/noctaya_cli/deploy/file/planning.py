@@ -17,7 +17,7 @@ from noctaya_cli.deploy.changes import DeployPlan, Wanted, compare, plan_changes
 from noctaya_cli.deploy.local_copy import copy_problem
 from noctaya_cli.deploy.ownership import has_new_source, record_of
 from noctaya_cli.deploy.run import Run
-from noctaya_cli.deploy.target import may_create_runtimes
+from noctaya_cli.deploy.target import with_sharing_right
 from noctaya_cli.deploy.updates import served_source, serves_former
 from noctaya_cli.deploy.variants import TOO_OLD
 from noctaya_cli.errors import OptionError
@@ -187,8 +187,8 @@ def plan_file(run: Run, asked: FileRequest, target: Target, services: Mapping[st
     _check_options(asked.options, target, dry_run=run.is_dry)
     _check_release(asked, target)
     server = None if run.is_dry else run.cluster
-    if server and any(each.method for pool in target.pools for each in pool.accelerators.values()):
-        target = replace(target, may_add_sharing=may_create_runtimes(server))
+    if server:
+        target = with_sharing_right(target, server)
     models = [compare(run, each, services.get(each.name), target) for each in asked.models]
     planned = plan_changes(run, models, target, server=server)
     result = FilePlan(**vars(planned), leftovers=_leftovers(asked, services), ready=_ready(asked, services))

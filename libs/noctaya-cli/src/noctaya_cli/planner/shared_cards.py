@@ -1,0 +1,114 @@
+"""Which models get a part of a card that the node's resource noctaya.io/gpu-memory divides.
+
+`find_engines` calls this. A new service takes the method where a fixed node offers it. An existing service
+keeps the way in which it shares, since another way would restart its engine.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from noctaya_api.v1alpha1.inference_runtime import SharingMethod
+from noctaya_core.cluster.cards import GPU_MEMORY
+
+from noctaya_cli.errors import OptionError
+from noctaya_cli.nodes.offers import Accelerator, Pool
+from noctaya_cli.nodes.shared_card import declaration_problem, declare_command, is_declared
+from noctaya_cli.planner.spec import ModelSpec
+from noctaya_cli.planner.target import Engine, Target
+from noctaya_cli.text.notes import warning
+
+Kind = tuple[Accelerator, list[Pool]]
+
+
+def shared_kinds(kinds: Sequence[Kind], target: Target) -> Iterator[Kind]:
+    """Make a further kind of each accelerator whose fixed nodes declare its memory."""
+    for card, nodes in kinds if target.may_add_sharing else ():
+        declaring = [node for node in nodes if _offers_method(node, card.resource)]
+        if declaring:
+            yield replace(_as_one_card(card), variant=f"{card.variant} by memory"), declaring
+
+
+def _offers_method(pool: Pool, resource: str) -> bool:
+    if pool.scales or not is_declared(pool, resource):
+        return False
+    card = pool.accelerators[resource]
+    # These limit each Pod themselves.
+    return not (card.method or card.claimed or card.mps)
+
+
+def with_shared_card(pool: Pool, resource: str) -> Pool:
+    """Describe a node as a Pod that requests its part of the card sees it."""
+    card = replace(_as_one_card(pool.accelerators[resource]), declared=pool.gpu_memory or 0)
+    return replace(pool, accelerators={**pool.accelerators, resource: card})
+
+
+def _as_one_card(card: Accelerator) -> Accelerator:
+    return replace(card, method=SharingMethod.EXTENDED_RESOURCE, count=1, pods=1, shares=1, slots=card.pods)
+
+
+def with_one_way_of_sharing(
+    engines: Sequence[Engine], spec: ModelSpec, target: Target, before: Engine | None
+) -> list[Engine]:
+    """Leave each shared card either to engines that count its memory, or to the others. Raises OptionError.
+
+    `before` is the model's engine until now.
+    """
+    if "nodes" in target.unreadable or spec.accelerators == 0:
+        return list(engines)
+    others = [each for each in engines if not each.needs_size]
+    counted = [each for each in engines if each.needs_size and each.pools]
+    has_other_way = bool(before and before.resource and not before.needs_size)
+    if not spec.runtime:
+        if spec.standby or has_other_way:
+            return others
+        counted = [each for each in counted if _may_be_chosen(each, before)]
+    required = next(iter(engines), None) if spec.runtime else before
+    if required and required.needs_size and not (counted or (spec.node_selector and not spec.runtime)):
+        _check_declared(required, target)
+    cards = {(pool.name, each.resource) for each in counted for pool in each.pools}
+    others = [each for each in others if not _is_only_on(each, cards)]
+    return _without_problems(counted, others, target)
+
+
+def _may_be_chosen(engine: Engine, before: Engine | None) -> bool:
+    is_former = before is not None and before.runtime.name == engine.runtime.name
+    return is_former or any(not pool.scales for pool in engine.pools)
+
+
+def _is_only_on(engine: Engine, cards: set[tuple[str, str]]) -> bool:
+    return bool(engine.pools) and all((pool.name, engine.resource) in cards for pool in engine.pools)
+
+
+def _check_declared(engine: Engine, target: Target) -> None:
+    """Raise OptionError if an engine's nodes have its card, and none of them declares the memory."""
+    selector = engine.runtime.spec.accelerator.node_labels
+    nodes = [pool for pool in target.pools if engine.resource in pool.accelerators and pool.matches(selector)]
+    if nodes and not any(is_declared(node, engine.resource) for node in nodes):
+        command = declare_command(nodes[0], nodes[0].accelerators[engine.resource])
+        raise OptionError(
+            f"the runtime {engine.runtime.name} shares a card by {GPU_MEMORY}, which none of its nodes "
+            f"offers; to declare it: {command}"
+        )
+
+
+def _without_problems(counted: Sequence[Engine], others: Sequence[Engine], target: Target) -> list[Engine]:
+    """Leave out the nodes whose declaration can't be used. Raises OptionError if only CPUs would remain."""
+    problems = {pool.name: _problem(pool, target) for each in counted for pool in each.pools}
+    reasons = list(dict.fromkeys(filter(None, problems.values())))
+    usable = [
+        replace(each, pools=tuple(pool for pool in each.pools if not problems[pool.name])) for each in counted
+    ]
+    engines = [*(each for each in usable if each.pools), *others]
+    if reasons and not any(each.resource and each.pools for each in engines):
+        raise OptionError("\n".join(reasons))
+    notes = tuple(warning("shared-card", reason) for reason in reasons)
+    return [replace(each, notes=(*each.notes, *notes)) for each in engines]
+
+
+def _problem(pool: Pool, target: Target) -> str:
+    if not target.has_shared_cards:
+        return (
+            f"node {pool.name} offers {GPU_MEMORY}, but this cluster's Noctaya is too old for the sharing "
+            "method ExtendedResource; upgrade its chart and CRDs"
+        )
+    return str(declaration_problem(pool) or "")
