@@ -8,6 +8,7 @@ from .store import NODES, Store
 
 MODEL = "models:\n  chat:\n    source: hf://Qwen/Qwen3-8B\n    acceleratorMemory: 24G\n"
 L4 = "    nodeSelector: {cloud.google.com/gke-accelerator: nvidia-l4}\n"
+LISTED = "    nodeSelector: {cloud.google.com/gke-accelerator: [nvidia-l4, nvidia-tesla-a100]}\n"
 POOL = "    nodeSelector: {cloud.google.com/gke-nodepool: gpus}\n"
 
 
@@ -17,7 +18,9 @@ POOL = "    nodeSelector: {cloud.google.com/gke-nodepool: gpus}\n"
         ("gk3-one", L4, []),
         ("gk3-one", POOL, ["a Pod that doesn't name its GPU", "the selector cloud.google.com/gke-nodepool"]),
         ("gk3-one", L4 + "    standby: 8h\n", ["the host path that standby needs"]),
+        ("gk3-one", LISTED, ["a list of GPUs"]),
         ("gke-one", POOL, []),
+        ("gke-one", LISTED, []),
     ],
 )
 def test_deploy_warns_only_of_what_autopilot_refuses(

@@ -6,12 +6,16 @@ from pathlib import Path
 
 import pytest
 import yaml
+from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_cli.deploy.following import WaitTimeout, follow
 from noctaya_cli.errors import OptionError
+from noctaya_cli.planner.namespace_rules import device_group_notes
+from noctaya_cli.planner.target import image_engine
 
+from . import samples
 from .conftest import Deploy
 from .samples import Object
-from .store import READY, RUNTIMES, SERVICE, Store
+from .store import NODES, READY, RUNTIMES, SERVICE, Store
 
 NAMESPACE = "/api/v1/namespaces/models"
 RANGES, QUOTAS = f"{NAMESPACE}/limitranges", f"{NAMESPACE}/resourcequotas"
@@ -162,3 +166,43 @@ def test_only_a_sure_refusal_ends_the_wait() -> None:
     full = 'admission webhook "vgpu.hami.io" denied the request: exceeding resource quota'
     with pytest.raises(WaitTimeout):
         lines("Degraded", degraded | {"reason": "QuotaExceeded", "message": full})
+
+
+RESTRICTED = {"level": "restricted", "runAsUser": 1000}
+
+
+@pytest.mark.parametrize(
+    ("vendor", "fields", "warns"),
+    [
+        ("amd", {"podSecurity": RESTRICTED}, True),
+        ("intel", {"podSecurity": {"runAsUser": 1000}}, True),
+        ("amd", {}, False),
+        ("nvidia", {"podSecurity": RESTRICTED}, False),
+        ("amd", {"podSecurity": RESTRICTED | {"runAsGroup": 992}}, False),
+        ("amd", {"podSecurity": RESTRICTED, "accelerator": {"deviceClassName": "gpu.amd.com"}}, False),
+        (
+            "intel",
+            {
+                "podSecurity": RESTRICTED,
+                "podTemplate": {"spec": {"securityContext": {"supplementalGroups": [992]}}},
+            },
+            False,
+        ),
+    ],
+)
+def test_an_engine_without_root_may_lack_the_group_of_its_gpu(
+    vendor: str, fields: Object, warns: bool
+) -> None:
+    manifest = samples.runtime("own")
+    manifest["spec"] |= {"vendor": vendor, **fields}
+    engine = image_engine(InferenceRuntime.model_validate(manifest))
+    assert bool(list(device_group_notes(engine))) is warns
+
+
+def test_a_restricted_copy_for_an_amd_gpu_comes_with_the_remedy(api: Store, deploy: Deploy) -> None:
+    api.collections[NODES] = [samples.node("amd", resources={"amd.com/gpu": "1"})]
+    restrict(api)
+    for _ in range(2):
+        assert "spec.podSecurity.runAsGroup" in deploy("--accelerator-memory", "48G").output
+    runtime(api)["podSecurity"]["runAsGroup"] = 992
+    assert "runAsGroup" not in deploy("--accelerator-memory", "48G").output

@@ -91,7 +91,7 @@ def test_qwen3_8b_on_a_24_gb_card_gets_the_context_that_fits() -> None:
     (new,) = made.new_objects
     assert new["spec"]["accelerator"]["nodeSelector"] == {"nvidia.com/gpu.product": "NVIDIA-A10"}
     assert (runtime_name(made), args(made)) == ("vllm-nvidia-a10", "--max-model-len auto")
-    assert made.service["spec"]["resources"] == {"accelerators": 1, "cpu": "4", "memory": "23Gi"}
+    assert made.service["spec"]["resources"] == {"accelerators": 1, "cpu": "1", "memory": "23Gi"}
     cache = {"size": "21Gi", "prewarm": True, "kernels": True, "readAhead": True, "replaceStranded": True}
     assert made.service["spec"]["cache"] == cache
     assert "about 33,792 of the model's 40,960 tokens" in "\n".join(made.summary)

@@ -15,6 +15,7 @@ from noctaya_cli.text.notes import Note, warning
 
 _CARD: Final = "cloud.google.com/gke-accelerator"
 _COMPUTE_CLASS: Final = "cloud.google.com/compute-class"
+_GPU_LABELS: Final = frozenset({_CARD, _COMPUTE_CLASS})
 _REFUSED_LABELS: Final = frozenset({"cloud.google.com/gke-nodepool", "kubernetes.io/hostname", INSTANCE_TYPE})
 _MAX_DISK: Final = "10Gi"
 """Ephemeral storage of a Pod without a GPU."""
@@ -29,10 +30,17 @@ def autopilot_notes(engine: Engine, spec: ModelSpec, service: Object, target: Ta
 
 def _refusals(engine: Engine, spec: ModelSpec, service: Object) -> Iterator[str]:
     strategy = cache_strategy(service)
-    selector = engine.runtime.spec.accelerator.node_labels
-    if engine.resource and not selector.keys() & {_CARD, _COMPUTE_CLASS}:
-        yield f"a Pod that doesn't name its GPU; give {spec.option('nodeSelector')} with {_CARD}"
-    for key in sorted(selector.keys() & _REFUSED_LABELS):
+    accelerator = engine.runtime.spec.accelerator
+    if engine.resource and _GPU_LABELS.isdisjoint(accelerator.node_selector):
+        option = spec.option("nodeSelector")
+        if _GPU_LABELS.isdisjoint(accelerator.node_selector_in):
+            yield f"a Pod that doesn't name its GPU; give {option} with {_CARD}"
+        else:  # a list becomes an affinity, and Autopilot looks for a selector
+            yield (
+                f"a list of GPUs; give {option} one value of {_CARD}, "
+                f"or list the GPUs in a ComputeClass and name that with {_COMPUTE_CLASS}"
+            )
+    for key in sorted(accelerator.node_labels.keys() & _REFUSED_LABELS):
         yield f"the selector {key}; leave it out, since Autopilot chooses the nodes"
     if value_at(service, "spec.scaling.standby", ""):
         yield f"the host path that standby needs; leave {spec.option('standby')} out"

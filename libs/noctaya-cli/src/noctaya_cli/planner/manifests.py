@@ -126,7 +126,8 @@ def service_manifest(
             "activationTimeout": f"{minutes}m",
             "drainTimeout": DRAIN,
         }
-        resources, arguments = pod_resources(placement), [*_name_args(spec, placement, stored), *arguments]
+        resources = pod_resources(placement, target)
+        arguments = [*_name_args(spec, placement, stored), *arguments]
     if (spec.concurrency or spec.overflow_after) and not target.has_concurrency:
         field = spec.option("concurrency") if spec.concurrency else "`overflowAfter`"
         raise OptionError(f"this cluster's Noctaya is too old for {field}; upgrade its chart and CRDs")

@@ -15,6 +15,7 @@ from noctaya_core.cluster.limit_ranges import UNLIMITED, bounds_of
 from noctaya_cli.errors import OptionError
 from noctaya_cli.planner.spec import ModelSpec, short_digest
 from noctaya_cli.planner.target import Engine, Object, StoredModel, Target, image_engine, value_at
+from noctaya_cli.text.notes import Note, warning
 from noctaya_cli.text.sizes import size_text
 
 _ENGINE_SCOPES: Final = frozenset({"NotTerminating", "NotBestEffort"})
@@ -48,6 +49,31 @@ def admitted_engines(engines: Iterable[Engine], target: Target) -> Iterator[Engi
             )
 
 
+def device_group_notes(engine: Engine) -> Iterator[Note]:
+    """Warn if an engine without root may be unable to open its GPU.
+
+    A device plugin passes AMD's and Intel's device files on with the node's owner and group.
+    DRA gives them to the container's user, and NVIDIA's are open to all.
+    """
+    spec = engine.runtime.spec
+    if spec.vendor not in {Vendor.AMD, Vendor.INTEL} or spec.accelerator.device_class_name:
+        return
+    own = value_at(spec.model_dump(mode="json", by_alias=True), "podSecurity", Object())
+    contexts = (own, *_security_contexts(engine.runtime))
+
+    def is_set(*fields: str) -> bool:
+        return any(context.get(field) for context in contexts for field in fields)
+
+    is_rootless = spec.restricted or is_set("runAsUser", "runAsNonRoot")
+    if is_rootless and not is_set("runAsGroup", "supplementalGroups"):
+        yield warning(
+            "device-group",
+            f"the runtime {engine.runtime.name} runs without root, so its engine may be unable to open the "
+            "GPU, and then fails or uses the CPU; set the runtime's spec.podSecurity.runAsGroup to the "
+            "number that `stat -c %g /dev/dri/renderD128` prints on the node",
+        )
+
+
 def breaks_rules(spec: ModelSpec, service: Object, target: Target) -> bool:
     """Tell whether a rule refuses a deployed service's engine for something that `deploy` chooses."""
     engine = target.engine(value_at(service, "spec.runtime.name", ""))
@@ -73,27 +99,42 @@ def with_exemption(target: Target, spec: ModelSpec, stored: StoredModel | None) 
 
 
 def resource_changes(
-    resources: Object, runtime: InferenceRuntime, target: Target, *, replicas: int, least_memory: int | None
+    resources: Object,
+    runtime: InferenceRuntime,
+    target: Target,
+    *,
+    replicas: int,
+    least_memory: int | None,
+    cores: float = 0,
 ) -> dict[str, str]:
     """Return the fields of `spec.resources` that the rules need changed. Raises OptionError.
 
-    `least_memory` is None if the engine needs all of its memory.
+    `least_memory` is None if the engine needs all of its memory. `cores` are for an engine that gets a limit.
     """
     containers = value_at(_pod_template(runtime), "spec.containers", list[Object]())
     if not {"cpu", "memory"} <= resources.keys() or any(
         value_at(each, "resources.limits", Object()).keys() & {"cpu", "memory"} for each in containers
     ):
         return {}  # amounts that were chosen by hand are left to admission
-    return _cpu_changes(resources, target, replicas) | _memory_changes(resources, target, least_memory)
+    cpu = _cpu_changes(resources, target, replicas=replicas, cores=cores)
+    return cpu | _memory_changes(resources, target, least_memory)
 
 
-def _cpu_changes(resources: Object, target: Target, replicas: int) -> dict[str, str]:
+def lets_cpu_burst(target: Target, *, request: float, up_to: float) -> bool:
+    """Tell whether the rules admit a request for CPU without a limit, and let the Pod use `up_to` cores."""
+    default_limit = bounds_of(target.limit_ranges, "cpu").default_limit
+    return default_limit >= up_to and not _cpu_changes({"cpu": str(request)}, target)
+
+
+def _cpu_changes(resources: Object, target: Target, *, replicas: int = 1, cores: float = 0) -> dict[str, str]:
     bounds, request = bounds_of(target.limit_ranges, "cpu"), parse_quantity(resources["cpu"])
     limit = parse_quantity(resources["cpuLimit"]) if "cpuLimit" in resources else bounds.default_limit
     for_requests = min(_quotas(target, "cpu", "requests.cpu").values(), default=UNLIMITED)
     for_limits = min(_quotas(target, "limits.cpu").values(), default=UNLIMITED)
     if not request or (bounds.admits(request, limit) and request <= for_requests and limit <= for_limits):
         return {}
+    if "cpuLimit" not in resources:  # a small request was meant to be exceeded
+        request = max(request, Decimal(str(cores)))
     # Half of a quota is left for the gateway, the scaler and the download.
     request = max(_LEAST_CPU, round(min(request, min(for_requests, for_limits) / 2 / replicas), 3))
     request, limit = bounds.nearest(request, request)
@@ -135,9 +176,13 @@ def _quotas(target: Target, *keys: str) -> dict[str, Decimal]:
 def _needs_restricting(runtime: InferenceRuntime, target: Target) -> bool:
     if not target.is_restricted or runtime.spec.restricted or runtime.spec.vendor is Vendor.ASCEND:
         return False
+    return not any(value_at(each, "runAsNonRoot", default=False) for each in _security_contexts(runtime))
+
+
+def _security_contexts(runtime: InferenceRuntime) -> list[Object]:
     pod = value_at(_pod_template(runtime), "spec", Object())
     owners = (pod, *value_at(pod, "containers", list[Object]()))
-    return not any(value_at(each, "securityContext.runAsNonRoot", default=False) for each in owners)
+    return [value_at(each, "securityContext", Object()) for each in owners]
 
 
 def _pod_template(runtime: InferenceRuntime) -> Object:

@@ -41,7 +41,7 @@ from noctaya_cli.planner.placement import Placement, beside_sleepers
 from noctaya_cli.planner.read_ahead import read_ahead_fields
 from noctaya_cli.planner.readings import best_reading, within_stated_memory
 from noctaya_cli.planner.replicas import NO_ROOM, cluster_minimum_warnings, machine_warnings, replica_notes
-from noctaya_cli.planner.requests import least_memory
+from noctaya_cli.planner.requests import least_memory, working_cores
 from noctaya_cli.planner.schedulers import check_scheduler
 from noctaya_cli.planner.sizing import Placements, as_stored, size_models, stand_in
 from noctaya_cli.planner.spare import with_spare_memory
@@ -393,6 +393,7 @@ def _within_rules(
         target,
         replicas=manifest["spec"]["scaling"]["max"],
         least_memory=least_memory(placement),
+        cores=0 if "cpu" in by_hand else working_cores(placement),
     )
     amounts = ", ".join(f"{name} {amount}" for name, amount in changes.items())
     notes = [note("rules", f"for the namespace's limits, the engine gets {amounts}")] if changes else []

@@ -9,6 +9,7 @@ from noctaya_cli.models.settings.selector import selector_text
 from noctaya_cli.nodes.autoscaling import NODE_POOL, Autoscaling, late_labels
 from noctaya_cli.nodes.storage import class_in_use
 from noctaya_cli.planner.drivers import library_notes
+from noctaya_cli.planner.namespace_rules import device_group_notes
 from noctaya_cli.planner.schedulers import stored_queue_warnings
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Object, Target, value_at
@@ -59,6 +60,7 @@ def stored_warnings(spec: ModelSpec, service: Object, target: Target) -> Iterato
     if engine := target.engine(value_at(service, "spec.runtime.name", "")):
         yield from blocked_notes(engine, spec, target)
         yield from library_notes(engine, target)
+        yield from device_group_notes(engine)
         yield from stored_queue_warnings(service, engine.runtime, target)
     yield from storage_notes(service, target)
 
