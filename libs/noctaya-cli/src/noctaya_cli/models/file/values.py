@@ -1,7 +1,7 @@
 """The values of a models file as they were typed, also where YAML has cut them at a comma."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Any, Final
 
@@ -17,6 +17,7 @@ from noctaya_cli.models.settings.arguments import (
     is_instruction,
     takes_many_values,
 )
+from noctaya_cli.models.settings.selector import LABEL_WORD
 
 MAX_EXPANDED: Final = 2 << 20
 """Characters of all values, with each YAML alias and each model's share of the defaults written out."""
@@ -28,6 +29,14 @@ _SEPARATE_VALUES: Final = (
     "gets its values as separate words; put one value with commas in quotes, or a space after each comma"
 )
 _WORDS: Final = ("args", "command")
+_AS_LIST: Final = "To allow either value, write {key}: [{value}, {bare}]"
+_FOR_BARE_KEYS: Final = {
+    "nodeSelector": _AS_LIST,
+    "labels": "A label takes only one value",
+    "env": 'For one value, write {key}: "{value},{bare}"',
+}
+"""The fields whose keys are the user's own, each with what to write instead of `{key: value, bare}`."""
+_WORD: Final = re.compile(LABEL_WORD, re.ASCII)
 _FREE_TEXT: Final = "args[text]"
 """The field of a list's item that follows a flag which takes any text."""
 _TEXT_TAG: Final = "tag:yaml.org,2002:str"
@@ -76,6 +85,8 @@ class ValueReader:
                 self._place.append(name)
                 fields[name] = self._value(item, value[name], field="env[]" if field == "env" else name)
                 self._place.pop()
+        if node.flow_style and (remedy := _FOR_BARE_KEYS.get(field.removesuffix("[]"))):
+            self.doubts += [(node.start_mark.line + 1, doubt) for doubt in _bare_keys(fields, remedy)]
         return fields
 
     def _parameter(self, node: yaml.Node) -> Any:
@@ -132,6 +143,14 @@ def is_in_parameters(place: Sequence[str | int]) -> bool:
         case ["models", _, "variants", _, "defaults" | "overrides", _, *_]:
             return True
     return False
+
+
+def _bare_keys(fields: dict[str, Any], remedy: str) -> Iterator[str]:
+    """YAML reads the `b` of `{pool: a, b}` as a further key, which has no value."""
+    for (key, value), (bare, its_value) in pairwise(fields.items()):
+        if its_value is None and isinstance(value, str) and _WORD.fullmatch(bare):
+            instead = remedy.format(key=key[:80], value=value[:80], bare=bare)
+            yield f'{bare} is read as a key without a value. {instead}; for such a key, write {bare}: ""'
 
 
 def _touch(left: yaml.Node, right: yaml.Node) -> bool:

@@ -15,7 +15,8 @@ _TAINT: Final = re.compile(
     re.ASCII,
 )
 _LIST: Final = re.compile(r"(\S+)\s+in\s*\(([^()]*)\)")
-_COMMA_OUTSIDE_LIST: Final = re.compile(r",(?![^()]*\))")
+_LIST_OR_COMMA: Final = re.compile(r"\([^()]*\)|,")
+_MAX_LABELS: Final = 64
 Selector = Mapping[str, str | list[str]]
 """The labels of nodes, each with its value or with a list of the values that it may have."""
 
@@ -47,6 +48,8 @@ def parse_selector(value: object) -> Selector:
     for key, wanted in _requirements(value):
         if selector.setdefault(key, wanted) != wanted:
             raise ValueError(f"{key} has two values; to allow either, write '{key} in (A,B)'")
+        if len(selector) > _MAX_LABELS:
+            raise ValueError(f"expected at most {_MAX_LABELS} labels")
     if len(lists_in(selector)) > MAX_LISTED_LABELS:
         raise ValueError(f"at most {MAX_LISTED_LABELS} labels can have a list")
     return selector
@@ -61,7 +64,17 @@ def _requirements(value: object) -> Iterator[tuple[str, str | list[str]]]:
                 else:
                     yield from labels_of({key: each}).items()
         elif item:
-            yield from map(_requirement, _COMMA_OUTSIDE_LIST.split(str(item)))
+            yield from map(_requirement, _parts(str(item)))
+
+
+def _parts(text: str) -> Iterator[str]:
+    """Split at the commas outside of lists."""
+    start = 0
+    for found in _LIST_OR_COMMA.finditer(text):
+        if found[0] == ",":
+            yield text[start : found.start()]
+            start = found.end()
+    yield text[start:]
 
 
 def _requirement(text: str) -> tuple[str, str | list[str]]:
@@ -82,9 +95,9 @@ def _checked_list(key: str, values: list[object]) -> str | list[str]:
         raise ValueError(f"{key[:80]!r} is not the key of a label, such as karpenter.sh/nodepool")
     if not values:
         raise ValueError(f"the list of {key} is empty, so no node would match")
-    texts = sorted({"" if each is None else str(each) for each in values})
-    if len(texts) > MAX_LISTED_VALUES:
+    if len(values) > MAX_LISTED_VALUES:
         raise ValueError(f"the list of {key} can have at most {MAX_LISTED_VALUES} values")
+    texts = sorted({"" if each is None else str(each) for each in values})
     for text in texts:
         if not re.fullmatch(LABEL_WORD, text, re.ASCII):
             raise ValueError(f"{text[:80]!r} in the list of {key} is not a label's value, such as g6.xlarge")
@@ -122,6 +135,6 @@ def merged_labels(*texts: str) -> dict[str, str]:
 def parse_toleration(taint: str) -> dict[str, str]:
     """Make the toleration for `KEY[=VALUE][:EFFECT]`. Raises ValueError."""
     if (found := _TAINT.fullmatch(taint)) is None:
-        raise ValueError(f"{taint!r} is not a taint such as team=ml or team=ml:NoSchedule")
+        raise ValueError(f"{taint[:80]!r} is not a taint such as team=ml or team=ml:NoSchedule")
     given = {name: value for name, value in found.groupdict().items() if value}
     return given | {"operator": "Equal" if "value" in given else "Exists"}
