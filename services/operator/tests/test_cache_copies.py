@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from cluster import NAMESPACE
+from noctaya_operator.facts.stranded import zones_of
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.client import KubeClient
 from noctaya_operator.kube.objects import Object, annotations_of, uid_of
@@ -15,6 +16,7 @@ from noctaya_operator.kube.resources import JOBS, PVCS, SERVICES
 from noctaya_operator.plan.copy_record import RECORD
 from samples import OCI
 from world import Node, Weights, World, simulated
+from world.kubernetes.state import ZONE
 from world.outside import Image
 from world.programs.client import Answer
 
@@ -107,6 +109,33 @@ async def test_the_status_shows_where_a_single_claim_is(storage: str, place: dic
         await world.settle(120)
         only = {"claim": "chat-cache", "state": "Complete", "mounted": True}
         assert world.status()["cache"]["copies"] == [only | place]
+
+
+@pytest.mark.parametrize(
+    ("storage", "selector", "has_copy"),
+    [("zonal", {}, True), ("zone-redundant", {}, False), ("zonal", {ZONE: "a"}, False)],
+)
+@simulated
+async def test_a_node_is_rented_for_a_copy_only_if_a_zone_is_left(
+    storage: str, selector: dict[str, str], has_copy: bool
+) -> None:
+    async with World([], storage=storage, rentable=2, zones=("a", "b"), busy=False) as world:
+        await world.change_runtime(accelerator={"resourceName": "nvidia.com/gpu", "nodeSelector": selector})
+        await world.create(cache=TWO)
+        assert (await world.ask()).ok
+        await world.settle(3600)
+        world.sell_out("a", "b")
+        await world.ask(patience=200)
+        assert ("chat-cache-2" in states(world)) is has_copy
+
+
+@pytest.mark.parametrize(
+    ("named", "zones"),
+    [(["a"], {"a"}), (["a", "b"], {"a", "b"}), (["a", "b", "c"], set()), ([""], set())],
+)
+def test_a_volume_has_zones_only_if_it_leaves_one_out(named: list[str], zones: set[str]) -> None:
+    term = {"matchExpressions": [{"key": "topology.gke.io/zone", "operator": "In", "values": named}]}
+    assert zones_of([{"spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}}]) == zones
 
 
 @pytest.mark.slow

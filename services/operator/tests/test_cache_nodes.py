@@ -297,7 +297,9 @@ async def test_a_start_that_replaces_its_cache_is_one_success() -> None:
         assert reasons == ["CacheReplaced", "Repairing", "Activated", "Repaired"]
 
 
-@pytest.mark.parametrize("given", [{}, {"key": "topology.topolvm.io/node"}, {"bound": False}])
+@pytest.mark.parametrize(
+    "given", [{}, {"key": "topology.topolvm.io/node"}, {"key": "openebs.io/nodeid"}, {"bound": False}]
+)
 async def test_a_stranded_cache_is_replaced_on_demand(given: Object) -> None:
     async with cached(**given) as cluster:
         old = uid_of(cluster.the(PVCS, CLAIM))

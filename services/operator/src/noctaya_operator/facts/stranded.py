@@ -32,9 +32,11 @@ from noctaya_operator.room.placement import can_mount
 SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
 MARKER_GRACE: Final = 10.0
 """Seconds after which an engine's Pod that still waits for the weights has not found them."""
-_NAMES_A_NODE: Final = re.compile(r"metadata\.name|.*/(hostname|node|nodename)")
-"""Kubernetes' own keys, and those of drivers for local disks, such as `topology.topolvm.io/node`."""
+_NAMES_A_NODE: Final = re.compile(r"metadata\.name|(.*/)?(hostname|node|node-?name|node-?id)")
+"""Kubernetes' own keys, and those of drivers for local disks, such as `openebs.io/nodeid`."""
 _NAMES_A_ZONE: Final = re.compile(r".*/zone")
+_MOST_ZONES: Final = 2
+"""Of a disk that leaves out a zone of its region, as GKE's regional disks do."""
 
 
 def homes_of(claim: Object, volumes: Sequence[Object]) -> set[str]:
@@ -45,8 +47,10 @@ def homes_of(claim: Object, volumes: Sequence[Object]) -> set[str]:
 
 
 def zones_of(volumes: Sequence[Object]) -> set[str]:
-    """Name the only zones from which these volumes can be mounted. Empty if they name none."""
-    return _admitted(volumes, _NAMES_A_ZONE)
+    """Name the only zones from which these volumes can be mounted. Empty if no zone is left out."""
+    zones = _admitted(volumes, _NAMES_A_ZONE)
+    # Azure names the empty zone for a disk that is zone-redundant, or in a region without zones.
+    return set() if "" in zones or len(zones) > _MOST_ZONES else zones
 
 
 def _admitted(volumes: Sequence[Object], keys: re.Pattern[str]) -> set[str]:

@@ -29,7 +29,7 @@ from noctaya_operator.render.pod_parts import CACHE_VOLUME, env_list, volume_mou
 from noctaya_operator.render.prewarm import FAILURE_POLICY, render_prewarm_job
 
 HOSTNAME: Final = "kubernetes.io/hostname"
-_ZONE: Final = "topology.kubernetes.io/zone"
+ZONE: Final = "topology.kubernetes.io/zone"
 _RETRY_LIMIT: Final = "1m"
 """Requests may wait, so a source that is down has to show soon."""
 
@@ -120,7 +120,7 @@ def _placed(pod: Object, fill: Fill) -> Object:
     if fill.hosts:
         rule = {"key": HOSTNAME, "operator": "In", "values": list(fill.hosts)}
     elif fill.avoided_zones:
-        rule = {"key": _ZONE, "operator": "NotIn", "values": list(fill.avoided_zones)}
+        rule = {"key": ZONE, "operator": "NotIn", "values": list(fill.avoided_zones)}
     else:
         return pod
     terms = {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}

@@ -16,6 +16,7 @@ CLASSES = {
     "local": "topolvm.io",  # a disk in one node
     "network": "ebs.csi.aws.com",  # attaches to any node, but to one at a time
     "zonal": "ebs.csi.aws.com",  # the same, within the zone of its first Pod
+    "zone-redundant": "disk.csi.azure.com",  # like `network`, but it names all zones
     "shared": "nfs.csi.k8s.io",
 }
 _DEFAULT = "storageclass.kubernetes.io/is-default-class"
@@ -73,7 +74,9 @@ def provision(state: State, key: Key, node: str) -> None:
     kind = claim["spec"]["storageClassName"]
     name = f"pvc-{claim['metadata']['uid']}"
     offer = {"capacity": claim["spec"]["resources"]["requests"], "accessModes": claim["spec"]["accessModes"]}
-    disk = Disk(amount(offer["capacity"]["storage"]), is_exclusive=kind in {"network", "zonal"})
+    disk = Disk(
+        amount(offer["capacity"]["storage"]), is_exclusive=kind in {"network", "zonal", "zone-redundant"}
+    )
     state.disks[name] = disk
     spec = offer | {"storageClassName": kind, "csi": {"driver": CLASSES[kind]}}
     if kind == "local":
@@ -82,15 +85,17 @@ def provision(state: State, key: Key, node: str) -> None:
     elif kind == "zonal":
         disk.zone = state.nodes[node].zone
         spec["nodeAffinity"] = _only_at(ZONE, disk.zone)
+    elif kind == "zone-redundant":
+        spec["nodeAffinity"] = _only_at(ZONE, "a", "b", "c", "")
     state.put(PERSISTENT_VOLUMES, {"name": name}, spec=spec)
     selected = {"volume.kubernetes.io/selected-node": node} if node else {}
     metadata = {"annotations": claim["metadata"].get("annotations", {}) | selected}
     state.update(PVCS, key, metadata=metadata, spec={"volumeName": name}, status=offer | {"phase": "Bound"})
 
 
-def _only_at(label: str, value: str) -> Object:
-    term = {"matchExpressions": [{"key": label, "operator": "In", "values": [value]}]}
-    return {"required": {"nodeSelectorTerms": [term]}}
+def _only_at(label: str, *values: str) -> Object:
+    terms = [{"matchExpressions": [{"key": label, "operator": "In", "values": [each]}]} for each in values]
+    return {"required": {"nodeSelectorTerms": terms}}
 
 
 def claims_of(pod: Pod) -> dict[str, Key]:

@@ -14,7 +14,7 @@ from noctaya_operator.facts.facts import Facts
 from noctaya_operator.judge.demand import is_wanted
 from noctaya_operator.kube.objects import Object, condition_holds, key_of, labels_of
 from noctaya_operator.plan.copy_record import FIRST, NUMBERS, Fill
-from noctaya_operator.render.copies import HOSTNAME
+from noctaya_operator.render.copies import HOSTNAME, ZONE
 
 _AUTOSCALER_REFUSES = {WaitCause.NODE_LAUNCH_FAILED, WaitCause.NODE_LIMIT_REACHED, WaitCause.NO_MATCHING_POOL}
 
@@ -88,7 +88,18 @@ def _on_new_node(inventory: Inventory) -> Fill | None:
     untried = [number for number in outdated if failure is None or failure.number != number]
     numbers = (*untried, _free_number(inventory, may_replace=True), *outdated)
     number = next(filter(None, numbers), None)
-    return _fill(inventory, number, ()) if number else None
+    if not number:
+        return None
+    fill = _fill(inventory, number, ())
+    return fill if _leaves_a_zone(inventory.facts, fill) else None
+
+
+def _leaves_a_zone(facts: Facts, fill: Fill) -> bool:
+    """Tell whether the runtime allows a zone that the copy doesn't avoid."""
+    allowed = facts.plan.runtime.spec.accelerator.node_labels.get(ZONE)
+    if allowed is None:
+        return True
+    return not set(fill.avoided_zones).issuperset([allowed] if isinstance(allowed, str) else allowed)
 
 
 def _outdated(inventory: Inventory) -> list[int]:
