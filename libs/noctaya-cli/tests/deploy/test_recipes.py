@@ -39,7 +39,7 @@ def engine_flags(api: Store) -> dict[str, str]:
 
 
 def test_one_model_gets_four_gpus(api: Store, deploy: Deploy) -> None:
-    uri, *options = deploy_arguments("reference/accelerators", "hf://")
+    uri, *options = deploy_arguments("reference/accelerators", "hf://.* --accelerators ")
     assert deploy(*options, uri=uri).exit_code == 0
     assert specs(api)["qwen3-32b"]["resources"]["accelerators"] == 4
     assert engine_flags(api)["--tensor-parallel-size"] == "4"

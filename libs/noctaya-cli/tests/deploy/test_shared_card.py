@@ -9,6 +9,7 @@ from . import samples
 from .conftest import Deploy
 from .samples import GIB, Object
 from .store import NODES, OWN_SERVICES, RUNTIMES, Store, specs
+from .test_rented_guide import ROOT
 
 MEMORY, MIB = "noctaya.io/gpu-memory", 23_034
 EMBEDDER = {
@@ -90,6 +91,15 @@ def test_large_models_take_turns_beside_a_small_one(api: Store, apply: Deploy) -
     api.writes.clear()
     apply(FILE)
     assert api.writes == []
+
+
+def test_the_guide_shows_what_deploy_prints(api: Store, apply: Deploy) -> None:
+    guide = (ROOT / "docs/guides/share-a-gpu.md").read_text(encoding="utf-8")
+    shown = guide.partition("$ noctaya deploy ~/models.yaml\n")[2].partition("```")[0].splitlines()
+    sliced(api)
+    printed = apply(FILE.replace("one", "chat").replace("two", "coder")).stdout.splitlines()
+    assert shown
+    assert set(shown) <= set(printed)
 
 
 def test_a_shorter_context_keeps_a_model_on_the_card(api: Store, deploy: Deploy) -> None:

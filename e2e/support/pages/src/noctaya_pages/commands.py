@@ -73,6 +73,10 @@ NOT_RUN: Final = {
     "kind ": "needs Docker and kind",
     "docker ": "needs Docker",
     "helm install keda ": "needs KEDA's chart from its repository",
+    "kubectl patch node ": "needs a node; e2e/full_cluster declares a shared card",
+    "helm push ": "needs a registry",
+    "flux ": "needs Flux",
+    "noctaya keys add laptop --service chat -n models": "needs the service from Flux; test_flux.py runs it",
     "kubectl port-forward ": "needs a node; `./dev demo --cluster` does it",
     "kubectl get llm -w": "ends with Ctrl-C",
 }
