@@ -25,10 +25,10 @@ spec:
     readiness:
       httpGet: { path: /health, port: http }
       timeoutSeconds: 10
-    liveness:                      # replaces an engine that has not answered for a minute
+    liveness:                      # waits five minutes, as long as vLLM allows for one step
       httpGet: { path: /health_generate, port: http }   # sees a frozen core; /health for an older vLLM
       timeoutSeconds: 10
-      failureThreshold: 6
+      failureThreshold: 30
       terminationGracePeriodSeconds: 2
   lifecycle:
     preStopDrain: true

@@ -28,10 +28,10 @@ spec:
       httpGet: { path: /health, port: http }
       periodSeconds: 1
       failureThreshold: 1200
-    liveness:                      # replaces an engine that has not answered for a minute
+    liveness:                      # waits five minutes, as long as vLLM allows for one step
       httpGet: { path: /health_generate, port: http }   # sees a frozen core; /health for an older vLLM
       timeoutSeconds: 10
-      failureThreshold: 6
+      failureThreshold: 30
       terminationGracePeriodSeconds: 2
   lifecycle:
     preStopDrain: true

@@ -120,6 +120,35 @@ def test_ram_and_errors_that_llamacpp_survives_are_no_full_device(log: str, caus
 
 
 @pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("failed to create containerd task: stderr: Auto-detected mode as 'legacy'\n", ""),
+        ("docker: Error response from daemon: stderr: \n", "\n\nRun 'docker run --help' for more"),
+        ("", "\nError: OCI runtime error: crun: error executing hook (exit code: 1)"),
+        (f"failed to create shim task: {'long ' * 200}stderr: ", ""),
+    ],
+    ids=["containerd", "docker", "podman", "one line"],
+)
+def test_the_toolkits_refusal_is_found_among_a_runtimes_words(before: str, after: str) -> None:
+    refusal = "nvidia-container-cli: requirement error: unsatisfied condition: cuda>=13.2, please update"
+    assert error_line(before + refusal + after) == refusal
+    assert cause_of(before + refusal + after) == "DriverTooOld"
+
+
+@pytest.mark.parametrize(
+    "log",
+    [
+        "RuntimeError: Unexpected error from cudaGetDeviceCount(). Error 804: forward compatibility was "
+        "attempted on non supported HW",
+        "RuntimeError: The NVIDIA driver on your system is too old (found version 12080).",
+        "CUDA error: the provided PTX was compiled with an unsupported toolchain.",
+    ],
+)
+def test_an_engine_that_finds_an_old_driver_says_so(log: str) -> None:
+    assert cause_of(log) == "DriverTooOld"
+
+
+@pytest.mark.parametrize(
     ("error", "cause"),
     [
         ("torch.OutOfMemoryError: CUDA out of memory. Tried to allocate 1.16 GiB.", "AcceleratorMemory"),

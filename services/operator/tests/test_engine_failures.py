@@ -269,6 +269,20 @@ async def test_failures_without_an_error_line(log: str | None, end: dict[str, ob
         assert cluster.status()["lastFailure"]["message"] == message
 
 
+async def test_a_container_that_the_toolkit_refuses_has_a_cause_and_a_remedy() -> None:
+    message = (
+        "failed to create containerd task: error running hook #0: stderr: Auto-detected mode as 'legacy'\n"
+        "nvidia-container-cli: requirement error: unsatisfied condition: cuda>=13.2, please update: unknown"
+    )
+    async with Cluster() as cluster:
+        await cluster.idle_service()
+        await crash(cluster, "", reason="StartError", message=message)
+        failure = cluster.status()["lastFailure"]
+        assert failure["cause"] == "DriverTooOld"
+        assert "cuda>=13.2" in failure["message"]
+        assert "update the driver" in failure["remedy"]
+
+
 @pytest.mark.parametrize("fault", ["forbidden", "silent"])
 async def test_a_log_that_can_not_be_read_holds_up_nothing(fault: str) -> None:
     async with Cluster() as cluster:

@@ -93,29 +93,6 @@ def test_an_engine_that_was_deployed_without_the_library_path_keeps_its_runtime(
     assert specs(api)["qwen3-8b"]["runtime"] == runtime
 
 
-@pytest.mark.parametrize(
-    ("driver", "option", "said"),
-    [
-        ("", "--engine=vllm", "driver 580 or newer, and the nodes' version is unknown"),
-        ("", "--engine=sglang", "driver 580 or newer, and the nodes' version is unknown"),
-        ("570", "--engine=vllm", "driver is version 570"),
-        ("580", "--engine=vllm", ""),
-        ("", "--image=vllm/vllm-openai:v0.35.0-cu129", ""),
-        ("570", "--image=vllm/vllm-openai:v0.35.0-cu129", ""),
-    ],
-)
-def test_the_needed_driver_is_named(api: Store, deploy: Deploy, driver: str, option: str, said: str) -> None:
-    api.collections[NODES] = [samples.gpu_node(driver=driver)]
-    text = deploy(option, "--dry-run").stderr
-    assert text.count("NVIDIA's driver") == bool(said)
-    assert said in text
-
-
-def test_an_empty_pool_is_told_the_needed_driver(api: Store, deploy: Deploy) -> None:
-    api.collections[NODES] = [samples.node()]
-    assert "driver 580 or newer" in deploy("--accelerator-memory=24G", "--node-selector=pool=gpu").stdout
-
-
 def test_a_file_isolates_its_engines_without_a_restart(api: Store, apply: Deploy) -> None:
     assert OPEN not in apply(KEYED.removeprefix("keys: keys.txt\n")).stdout
     assert f"{OPEN} chat" in apply(KEYED).stdout

@@ -105,8 +105,25 @@ def test_kernels_are_kept_on_request(family: str, vendor: str, kept: str, absent
 def test_vllms_bytecode_is_kept_with_the_kernels_on_a_lasting_disk(
     family: str, cache: Object, kept: bool
 ) -> None:
-    env = env_of(container(family, {"cache": cache}, container=VLLM))
+    env = env_of(container(family, {"cache": cache}, container={"image": "vllm/vllm-openai:v0.31.0"}))
     assert env.get("PYTHONPYCACHEPREFIX", "").startswith("/cache/compiled/engine-") is kept
+
+
+@pytest.mark.parametrize(
+    ("image", "has_bytecode"),
+    [
+        ("vllm/vllm-openai:v0.32.0-cu129", True),
+        ("mirror.example:5000/vllm/vllm-openai:v0.35.0", True),
+        ("vllm/vllm-openai-cpu:v0.35.0", True),
+        ("vllm/vllm-openai-rocm:v0.35.0", False),
+        ("vllm/vllm-openai:latest", False),
+        ("team/vllm-openai:v0.35.0", False),
+        ("quay.io/ascend/vllm-ascend:v0.35.0rc1", False),
+    ],
+)
+def test_an_images_own_bytecode_is_not_hidden(image: str, has_bytecode: bool) -> None:
+    env = env_of(container("vllm", {"cache": {"kernels": True}}, container={"image": image}))
+    assert ("PYTHONPYCACHEPREFIX" not in env) is has_bytecode
 
 
 def test_a_tenant_of_a_shared_claim_can_write_only_its_own_kernels() -> None:

@@ -145,6 +145,8 @@ class Build:
     version: tuple[int, ...] = ()
     label: str = field(default="", compare=False)
     """The release and commit that llama.cpp prints, which name a build that has no number."""
+    image: str = field(default="", compare=False)
+    """The image that holds it; empty for an installed program."""
     cuda: int = 0
     """The major version of CUDA, if the image's tag names one."""
     is_vulkan_image: bool = False

@@ -45,6 +45,8 @@ _THREAD_NOTE: Final = re.compile(r"\[New LWP \d{1,10}\]")
 """If gdb is installed, llama.cpp's backtrace begins with such a line for each of its many threads."""
 _SURVIVED: Final = re.compile(r"preset\.ini$|pinned memory|failed to initialize (?:CUDA|ROCm)")
 """llama.cpp goes on without presets, which `--offline` always misses, without pinning, and without a GPU."""
+_TOOLKIT_ERROR: Final = re.compile(r"nvidia-container-cli: \w{1,20} error: .+")
+"""Why NVIDIA's toolkit refuses a container. Container runtimes put their own words around it."""
 _EXCEPTION: Final = re.compile(r"[\w.]{0,120}(?:Error|Exception): | +Value error, ")
 _ERROR: Final = re.compile(r"(?:[\w. -]{1,40}: )?(?:error|fatal|panic)(?::| while )", re.IGNORECASE)
 _CONSEQUENCE: Final = re.compile(r"root cause|Engine process failed to start|EngineDeadError|scheduler died")
@@ -126,6 +128,16 @@ CAUSES: Final = (
         signs=("bfloat16 is only supported on gpus", "not supported for the current gpu"),
     ),
     Cause(
+        name="DriverTooOld",
+        remedy="NVIDIA's driver is too old for this build of the engine: update the driver and reboot, or "
+        "use an image or a build for an older CUDA",
+        signs=(
+            "unsatisfied condition: cuda>=",  # the container toolkit
+            *("forward compatibility was attempted", "cudaerrorcompatnotsupportedondevice"),  # error 804
+            *("driver on your system is too old", "ptx was compiled with an unsupported toolchain"),
+        ),
+    ),
+    Cause(
         name="BrokenDriver",
         remedy="the accelerator's driver does not work, as after an upgrade without a reboot: reload the "
         "driver, or reboot the machine",
@@ -140,7 +152,7 @@ CAUSES: Final = (
         "recent enough for this build of the engine",
         signs=(
             *("failed to infer device type", "no cuda gpus are available", "found no nvidia driver"),
-            *("driver on your system is too old", "driver version is insufficient", "libcuda.so"),
+            *("driver version is insufficient", "libcuda.so"),
         ),
     ),
     Cause(
@@ -256,7 +268,7 @@ def _tail(lines: Sequence[str], size: int) -> list[str]:
 
 def _find_error(lines: Sequence[str]) -> tuple[int, str]:
     """The index and the text of the error among lines of which there is at least one."""
-    if found := next(_llamacpp_errors(lines), None):
+    if found := _toolkit_error(lines) or next(_llamacpp_errors(lines), None):
         return found
     errors = _errors(lines)
     index, message = next(errors, (-1, ""))
@@ -265,6 +277,13 @@ def _find_error(lines: Sequence[str]) -> tuple[int, str]:
     if _CONSEQUENCE.search(message):  # the server only points to the error of its core or a worker
         index = next((index for index, message in errors if not _CONSEQUENCE.search(message)), index)
     return _with_details(lines, index)
+
+
+def _toolkit_error(lines: Sequence[str]) -> tuple[int, str] | None:
+    for index in range(len(lines))[-LAST_LINES:]:
+        if found := _TOOLKIT_ERROR.search(lines[index]):
+            return index, found[0]
+    return None
 
 
 def _last_words(lines: Sequence[str]) -> tuple[int, str]:

@@ -15,7 +15,13 @@ from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 
 from noctaya_core.engine._adapter_flags import adapter_launch, adapter_support
 from noctaya_core.engine._command_line import container_commands, engine_line, with_arguments
-from noctaya_core.engine._environment import compile_directory, family_env, generic_env, kernel_env
+from noctaya_core.engine._environment import (
+    bytecode_directory,
+    compile_directory,
+    family_env,
+    generic_env,
+    kernel_env,
+)
 from noctaya_core.engine._model_files import Container, model_file
 from noctaya_core.engine._served_names import ServedNames, read_names
 from noctaya_core.engine._shell import Command
@@ -274,13 +280,14 @@ def _compile_env(
     only_job_writes = storage.read_only and cache.strategy is CacheStrategy.SHARED_PVC and not cache.kernels
     if not storage.permitted or only_job_writes:
         return {}
-    env = {FAMILIES[runtime.spec.family].compile_cache_variable: directory}
+    traits = FAMILIES[runtime.spec.family]
+    env = {traits.compile_cache_variable: directory}
     if cache.kernels:
         env |= kernel_env(runtime, directory)
-        # vLLM's image has no bytecode. It pays only on a disk that outlasts the Pod; see decision 0067.
+        # The variable hides an image's own bytecode, and pays only on a disk that outlasts the Pod.
         lasts = cache.strategy in {CacheStrategy.NODE_LOCAL_PVC, CacheStrategy.HOST_PATH}
-        if runtime.spec.family is Family.VLLM and lasts and not local:
-            env[names.ENV_PYTHON_CACHE] = f"{directory}/python"
+        if lasts and not local and traits.may_lack_bytecode(runtime.spec.container.image):
+            env[names.ENV_PYTHON_CACHE] = bytecode_directory(runtime)
     return {name: value for name, value in env.items() if name and name not in own}
 
 

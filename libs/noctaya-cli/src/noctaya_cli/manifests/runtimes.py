@@ -13,6 +13,8 @@ from noctaya_cli.shipped import FILES
 
 STALL_TIMEOUT: Final = "10m"
 """The examples' `endpoint.stallTimeout`. On CPUs, reading one prompt can pause other answers for minutes."""
+_PLAIN_FAILURES: Final = 6
+"""A minute of failures, for a route that doesn't wait for the engine's running step."""
 
 
 def runtime_manifest(family: Family) -> dict[str, Any]:
@@ -47,6 +49,7 @@ def health_of(family: Family, *, start_seconds: int, example_image: bool) -> dic
     for probe in health.values():
         if not example_image and probe.get("httpGet", {}).get("path") in FAMILIES[family].recent_routes:
             probe["httpGet"]["path"] = path
+            probe["failureThreshold"] = _PLAIN_FAILURES
     startup = {
         "httpGet": {"path": path, "port": "http"},
         "periodSeconds": 1,

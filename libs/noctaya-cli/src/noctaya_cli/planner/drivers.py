@@ -1,16 +1,17 @@
 """What an engine's official image needs of a node's GPU driver. Pure."""
 
-import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.vendor import Vendor
+from noctaya_core.engine.drivers import NEEDS, Need, need_of, official_family
+from noctaya_core.engine.families import FAMILIES
 
+from noctaya_cli.nodes.offers import Accelerator
 from noctaya_cli.planner.target import Engine, Target
 from noctaya_cli.text.notes import Note, note, warning
 
-_LLAMACPP_CUDA: Final = re.compile(r".*/ggml-org/llama\.cpp:\w+-cuda")
 _LIBRARY_PATH: Final = "/usr/local/nvidia/lib:/usr/local/nvidia/lib64:/usr/local/cuda/lib64"
 """Where GKE mounts the driver, and then the image's own path, which a Pod's variable replaces."""
 _GKE_LABEL: Final = "cloud.google.com/gke-"
@@ -19,9 +20,10 @@ _GKE_LABEL: Final = "cloud.google.com/gke-"
 def library_variables(image: str) -> dict[str, str]:
     """Return the variables with which an image finds GKE's driver.
 
-    llama.cpp builds on NVIDIA's images for CUDA 12.8.1, which don't search the driver's folder.
+    llama.cpp builds on NVIDIA's images for CUDA 12.8.1, which don't search the driver's folder. Only its
+    recent images add that folder, and the variable does them no harm.
     """
-    return {"LD_LIBRARY_PATH": _LIBRARY_PATH} if _LLAMACPP_CUDA.match(image) else {}
+    return {"LD_LIBRARY_PATH": _LIBRARY_PATH} if official_family(image) is Family.LLAMACPP else {}
 
 
 def library_notes(engine: Engine, target: Target) -> Iterator[Note]:
@@ -44,22 +46,40 @@ def driver_notes(engine: Engine) -> Iterator[Note]:
         return
     if spec.vendor is Vendor.AMD and engine.family is Family.OLLAMA and engine.manifest:
         yield note("driver", "current images of Ollama need AMD's driver for ROCm 7, or they use the CPU")
-    if spec.vendor is not Vendor.NVIDIA or not (needed := _needed_driver(engine)):
+    if spec.vendor is Vendor.NVIDIA:
+        cards = [pool.accelerators[engine.resource] for pool in engine.pools]
+        yield from _nvidia_notes(spec.container.image, cards)
+
+
+def _nvidia_notes(image: str, cards: Sequence[Accelerator]) -> Iterator[Note]:
+    family = official_family(image)
+    if family is None or (need := need_of(family, FAMILIES[family].image_build(image))) is None:
         return
-    drivers = [pool.accelerators[engine.resource].driver for pool in engine.pools]
-    need = f"{spec.container.image} needs NVIDIA's driver {needed} or newer"
-    remedy = "give the nodes a newer driver, or give --image a build for an older CUDA"
-    if engine.family is Family.VLLM:
-        remedy += ", such as a tag that ends in -cu129"
-    oldest = min((each[0] for each in drivers if each), default=needed)
-    if oldest < needed and engine.family not in {Family.VLLM, Family.SGLANG}:  # their fit has this warning
-        yield warning("driver", f"{need}, but a node has {oldest}; {remedy}")
-    elif not all(drivers):
-        yield note("driver", f"{need}, and the nodes' version is unknown; if it is older, {remedy}")
+    known = [card for card in cards if card.driver]
+    outdated = [card for card in known if card.driver[0] < need.driver_for(card.product)]
+    unknown = [card for card in cards if not card.driver]
+    if outdated:
+        card = min(outdated, key=lambda each: each.driver)
+        found = card.driver[0]
+        fallbacks = [each for each in NEEDS[family] if each.driver_for(card.product) <= found]
+        yield warning(
+            "driver",
+            f"{image} needs NVIDIA's driver {need.driver_for(card.product)} or newer, but a node has {found} "
+            f"for its {card.product or 'GPU'}; {_remedy(fallbacks)}",
+        )
+    elif unknown:
+        # A card without a name may be a GeForce.
+        product = max((card.product or "GeForce" for card in unknown), key=need.driver_for)
+        needed = need.driver_for(product)
+        on_geforce = f" ({needed} on a GeForce)" if needed > need.other else ""
+        fallbacks = [each for each in NEEDS[family] if each.driver_for(product) < needed]
+        yield note(
+            "driver",
+            f"{image} needs NVIDIA's driver {need.other} or newer{on_geforce}, and the nodes' version is "
+            f"unknown; if it is older, {_remedy(fallbacks)}",
+        )
 
 
-def _needed_driver(engine: Engine) -> int:
-    """Return the oldest of NVIDIA's drivers that runs the engine's image; 0 if that is unknown."""
-    if _LLAMACPP_CUDA.match(engine.runtime.spec.container.image):
-        return 580 if engine.build.cuda == 13 else 570
-    return engine.traits.min_driver(engine.build) if engine.build.version else 0
+def _remedy(fallbacks: Sequence[Need]) -> str:
+    image = next((each.fallback for each in fallbacks if each.fallback), "")
+    return "give the nodes a newer driver" + (f", or give --image {image}" if image else "")

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+from noctaya_core.engine.errors import known_cause
+
 from noctaya_cli.views.problems import Problem
 from noctaya_cli.views.remedies import CommandReason
 from noctaya_cli.views.service_view import ServiceView
@@ -10,6 +12,8 @@ from noctaya_cli.views.service_view import ServiceView
 def cpu_problem(line: str) -> Problem:
     """Turn the engine's own line into a problem."""
     message = f"the engine runs on the CPU, not on the GPU; it said: {line}"
+    if cause := known_cause(line):
+        message += f"; {cause.name}: {cause.remedy}"
     return Problem(condition="Engine", reason=CommandReason.RUNS_ON_CPU, message=message)
 
 

@@ -27,7 +27,7 @@ from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
 from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.pod_wait import is_node_coming
-from noctaya_operator.intent.adoption import restore_long_wait
+from noctaya_operator.intent.adoption import restore_bytecode_folder, restore_long_wait
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.stamp import with_stamp
 from noctaya_operator.judge.verdict import Failed, Progressing, Serving, StartVerdict, Waiting
@@ -137,7 +137,9 @@ def _as_it_runs(backend: Rendered, facts: Facts, stamp: str) -> Rendered:
     deployment = deepcopy(backend.object)
     for container in template_of(deployment)["spec"].get("initContainers", ()):
         container["image"] = good.agent_images.get(container["name"], container["image"])
-    restore_running_reader(template_of(deployment)["spec"], facts.stamped_pods(stamp)[0]["spec"])
+    running = facts.stamped_pods(stamp)[0]["spec"]
+    restore_running_reader(template_of(deployment)["spec"], running)
+    restore_bytecode_folder(template_of(deployment)["spec"], running, facts.plan)
     if good.waits_long:
         restore_long_wait(template_of(deployment)["spec"])
     return replace(backend, object=deployment)

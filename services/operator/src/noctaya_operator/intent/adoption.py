@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 from noctaya_api import names
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.inference_runtime import Health
+from noctaya_core.engine._environment import bytecode_directory
 from noctaya_core.engine.drain import MARGIN, TIMEOUT_FLAG
 from noctaya_core.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG
 from noctaya_core.engine.ipv6 import ANY_IPV6, with_ipv6_host
@@ -67,6 +68,7 @@ def keep_running_template(desired: Object, live: Object | None, plan: ServicePla
         restore_long_wait(kept["spec"])
     _restore_longer_grace(kept["spec"], template["spec"], plan)
     _restore_fewer_variables(kept["spec"], template["spec"], plan)
+    restore_bytecode_folder(kept["spec"], template["spec"], plan)
     restore_no_hub_trust(kept["spec"], template["spec"])
     restore_visible_cards(kept["spec"], template["spec"])
     restore_no_registry_network(kept["spec"], template["spec"])
@@ -171,6 +173,18 @@ def _restore_fewer_variables(pod: Object, running: Object, plan: ServicePlan) ->
     added = {name for name in newer if not mentions(stated, name)}
     if env := [entry for entry in serving.pop("env", ()) if entry["name"] not in added]:
         serving["env"] = env
+
+
+def restore_bytecode_folder(pod: Object, running: Object, plan: ServicePlan) -> None:
+    """Keep our variable for Python's bytecode, in its place, if running Pods have it for any image."""
+    ours = {"name": names.ENV_PYTHON_CACHE, "value": bytecode_directory(plan.runtime)}
+    former = _env_by_container(running).get(names.CONTAINER_SERVING, [])
+    env = pod["containers"][0].get("env", [])
+    present = [entry["name"] for entry in env]
+    if ours not in former or names.ENV_PYTHON_CACHE in present:
+        return
+    preceding = {entry["name"] for entry in former[: former.index(ours)]}
+    env.insert(len(preceding.intersection(present)), ours)
 
 
 def _restore_mirror_host(pod: Object, running: Object, plan: ServicePlan) -> None:

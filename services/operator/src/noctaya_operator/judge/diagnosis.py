@@ -48,6 +48,7 @@ _BY_CAUSE: Final[Mapping[str | None, Suspect]] = {
     "AcceleratorInUse": Suspect.NODE,
     "AcceleratorTooOld": Suspect.NODE,
     "BrokenDriver": Suspect.NODE,
+    "DriverTooOld": Suspect.NODE,
     "NoAccelerator": Suspect.NODE,
     "OtherProcessor": Suspect.NODE,
     # The revision has fitted before, so something else may occupy the memory. Only vLLM says that.

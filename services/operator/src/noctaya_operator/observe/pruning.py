@@ -138,10 +138,15 @@ def _scheduling(pod: Object) -> Object:
 
 
 def _container(entry: Object) -> Object:
-    """Name, image, and if it has them, the operations port and the hook that reads ahead."""
+    """Name, image, and if it has them, the operations port and what an earlier release may have set."""
     kept = {"name": entry.get("name"), "image": entry.get("image")}
     if has_reader(entry):  # a rollback needs it to keep this Pod
         kept["lifecycle"] = _picked(entry["lifecycle"], ("postStart",))
+    env = [each for each in entry.get("env") or () if isinstance(each, dict)]
+    if any(each.get("name") == names.ENV_PYTHON_CACHE for each in env):  # and this, with its place
+        kept["env"] = [
+            each if each.get("name") == names.ENV_PYTHON_CACHE else {"name": each.get("name")} for each in env
+        ]
     ports = [
         _picked(port, ("name", "containerPort"))
         for port in entry.get("ports") or ()

@@ -5,8 +5,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
+from noctaya_core.engine import drivers
 from noctaya_core.engine.description import Build, Choice, Device, Launch, Model
 from noctaya_core.engine.settings import CommandLine, Option, Sizing
 
@@ -18,7 +20,6 @@ REASONING_PARSER: Final = Option("--reasoning-parser")
 CHAT_TEMPLATE: Final = Option("--chat-template")
 MIN_CAPABILITY: Final = (7, 5)
 """Of CUDA 13, with which current releases are built."""
-MIN_DRIVER: Final = 580
 SHARED_FRACTION: Final = 0.5
 """The cap on memory that is shared with the host, where the choice has none."""
 NO_FLOAT16: Final = frozenset({"gemma2", "gemma3", "gemma3_text", "glm4", "shieldgemma2"})
@@ -75,10 +76,9 @@ def missing_type(model: Model, device: Device | None, line: CommandLine) -> str:
     return ""
 
 
-def min_driver(build: Build, *, cuda_13_since: tuple[int, ...]) -> int:
-    """Return the driver that a build with CUDA 13 needs; 0 for an older CUDA."""
-    is_recent = not build.version or build.version >= cuda_13_since
-    return MIN_DRIVER if build.cuda >= 13 or (is_recent and not build.cuda) else 0
+def unchecked_driver(family: Family, build: Build) -> int:
+    """Return the driver that a build needs; 0 for an official image, which is checked on all its nodes."""
+    return 0 if drivers.official_family(build.image) else drivers.min_driver(family, build)
 
 
 def common_doubts(
@@ -101,7 +101,7 @@ def common_doubts(
     elif device.capability and device.driver and device.driver[0] < driver:
         yield (
             f"NVIDIA's driver is version {device.driver[0]}, and current builds of {title} need "
-            f"{driver}; update it, or use a build for CUDA 12"
+            f"{driver}; update it, or use a build for an older CUDA"
         )
     if _OLD_AMD.fullmatch(device.gfx):
         yield f"{title}'s builds for ROCm leave out {device.gfx}; {GGUF_INSTEAD}"

@@ -114,10 +114,12 @@ class EngineTraits:
     """Images whose entrypoint is known to be `command`."""
     takes_drain_flag: Callable[[str], bool] = lambda _image: False
     """Whether an image is known to take `--shutdown-timeout`."""
+    may_lack_bytecode: Callable[[str], bool] = lambda _image: False
+    """Whether each new container of an image may have to compile Python's modules."""
     nvidia_tag: str | None = None
     """With this variant, `image_variant` turns the example's image for CPUs into one for NVIDIA's GPUs."""
     min_driver: Callable[[Build], int] = lambda _build: 0
-    """The oldest of NVIDIA's drivers that runs an official build; 0 if that is unknown."""
+    """The oldest of NVIDIA's drivers that runs an official build on any card; 0 if that is unknown."""
     amd_image: Callable[[str], str] | None = None
     """Names its makers' ROCm image of the same version as the example's image."""
     default_args: tuple[str, ...] = ()
@@ -240,6 +242,7 @@ class EngineTraits:
         cuda = re.search(r"-cu(?:da)?(1[1-9])", image.rpartition("/")[2])
         return Build(
             version=self.version_of(image),
+            image=image,
             cuda=int(cuda[1]) if cuda else 0,
             is_vulkan_image="-vulkan" in image.rpartition("/")[2],
         )

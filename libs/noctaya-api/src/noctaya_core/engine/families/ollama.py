@@ -7,10 +7,12 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.aliases import is_model_name
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 
 from noctaya_core.engine._shell import Command
 from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.drivers import min_driver
 from noctaya_core.engine.families import llamacpp
 from noctaya_core.engine.families._chat_formats import template_features, template_notes
 from noctaya_core.engine.families._traits import RUN_TIME, EngineTraits, FilePath, Naming
@@ -159,7 +161,7 @@ TRAITS: Final = EngineTraits(
     launch=_launch,
     shell_images=re.compile(r"(?:.*/)?ollama/ollama(?:[:@].*)?"),
     nvidia_tag="",
-    min_driver=lambda build: 550 if build.version >= (0, 40) else 531,
+    min_driver=lambda build: min_driver(Family.OLLAMA, build),
     amd_image=lambda image: f"{image}-rocm",
     default_args=("serve",),
     naming=Naming(refuses_others=True, from_script=_created_names),

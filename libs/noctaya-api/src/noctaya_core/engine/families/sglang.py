@@ -5,11 +5,13 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api.messages.standby import SECRET_PLACEHOLDER, Call
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_core.engine import memory
 from noctaya_core.engine.description import Build, CacheKind, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.drivers import min_driver
 from noctaya_core.engine.families import _chat_formats, _pytorch
 from noctaya_core.engine.families._pytorch import CHAT_TEMPLATE, REASONING_PARSER, TOOL_PARSER, abbreviations
 from noctaya_core.engine.families._traits import (
@@ -103,12 +105,9 @@ def _obstacle(model: Model, device: Device | None, build: Build, line: CommandLi
     return card or _pytorch.missing_type(model, device, line)
 
 
-def _min_driver(build: Build) -> int:
-    return _pytorch.min_driver(build, cuda_13_since=(0, 5, 20))
-
-
 def _doubts(model: Model, device: Device | None, build: Build, line: CommandLine) -> tuple[str, ...]:
-    doubts = list(_pytorch.common_doubts("SGLang", model, device, line, driver=_min_driver(build)))
+    driver = _pytorch.unchecked_driver(Family.SGLANG, build)
+    doubts = list(_pytorch.common_doubts("SGLang", model, device, line, driver=driver))
     if device and model.model_type in _pytorch.NO_FLOAT16 and _pytorch.lacks_bfloat16(device):
         doubts.append(
             f"{_pytorch.capability_text(device)} and so no bfloat16, and this model overflows in float16; "
@@ -267,7 +266,7 @@ TRAITS: Final = EngineTraits(
     memory_use=_memory_use,
     obstacle=_obstacle,
     doubts=_doubts,
-    min_driver=_min_driver,
+    min_driver=lambda build: min_driver(Family.SGLANG, build),
     weights_scale=_weights_scale,
     launch=_launch,
     imports_first=True,

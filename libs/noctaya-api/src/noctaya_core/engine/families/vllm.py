@@ -9,12 +9,14 @@ from typing import Final
 
 from noctaya_api import names
 from noctaya_api.messages.standby import GUARD_MIDDLEWARE, Call
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
 from pydantic import JsonValue
 
 from noctaya_core.engine.adapters import VLLM_SLOTS
 from noctaya_core.engine.description import Build, Choice, Device, Format, Launch, Model
+from noctaya_core.engine.drivers import min_driver
 from noctaya_core.engine.families import _chat_formats, _pytorch
 from noctaya_core.engine.families._chat_formats import Parsers
 from noctaya_core.engine.families._pytorch import (
@@ -66,6 +68,9 @@ _SAFE_PRIORITIES_SINCE: Final = (0, 35)
 _CHECKED: Final = (0, 35)
 """The release that the tests run. An unknown version counts as this one."""
 _CUDA_13_SINCE: Final = (0, 20)
+_BYTECODE_SINCE: Final = (0, 32)
+_COMPILED_IMAGE: Final = re.compile(r"(?:.*/)?vllm/vllm-openai(?:-cpu|-xpu)?:v(\d{1,9})\.(\d{1,9})\.")
+"""The images whose build compiles every package. Not the one for ROCm, nor a tag without a version."""
 _AUTO_CONTEXT_SINCE: Final = (0, 14)
 _TEMPLATE_DEFAULTS_SINCE: Final = (0, 14)
 _RUNNER_SINCE: Final = (0, 11)
@@ -150,13 +155,15 @@ def _obstacle(model: Model, device: Device | None, build: Build, line: CommandLi
     return card or _pytorch.missing_type(model, device, line)
 
 
-def _min_driver(build: Build) -> int:
-    return _pytorch.min_driver(build, cuda_13_since=_CUDA_13_SINCE)
+def _may_lack_bytecode(image: str) -> bool:
+    found = _COMPILED_IMAGE.match(image)
+    return found is None or tuple(map(int, found.groups())) < _BYTECODE_SINCE
 
 
 def _doubts(model: Model, device: Device | None, build: Build, line: CommandLine) -> tuple[str, ...]:
     version = build.version or _CHECKED
-    doubts = list(_pytorch.common_doubts("vLLM", model, device, line, driver=_min_driver(build)))
+    driver = _pytorch.unchecked_driver(Family.VLLM, build)
+    doubts = list(_pytorch.common_doubts("vLLM", model, device, line, driver=driver))
     if device and _needs_float32(model, device) and line.value(DTYPE) in {"", "auto"}:
         doubts.append(
             f"{_pytorch.capability_text(device)} and so no bfloat16, and vLLM loads this model in float32, "
@@ -457,7 +464,8 @@ TRAITS: Final = EngineTraits(
     memory_use=_memory_use,
     obstacle=_obstacle,
     doubts=_doubts,
-    min_driver=_min_driver,
+    may_lack_bytecode=_may_lack_bytecode,
+    min_driver=lambda build: min_driver(Family.VLLM, build),
     weights_scale=_weights_scale,
     launch=_launch,
     imports_first=True,
