@@ -34,7 +34,7 @@ WRITTEN_OUT = {
     for page in PAGES
     for fence in fences(page)
     if fence.info == "yaml" and fence.map and "\nkind: " in f"\n{fence.content}"
-    if not fence.content.startswith("# examples/schedulers/")
+    if not fence.content.startswith(("# examples/schedulers/", "# examples/flux/"))
 }
 """Whole objects of ours in pages; what is only a piece of one has no kind."""
 

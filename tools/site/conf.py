@@ -30,7 +30,7 @@ highlight_language = "text"
 smartquotes = False
 
 NAVIGATION = {
-    "Start": "getting-started cluster guides/gpu-machine questions",
+    "Start": "getting-started cluster guides/gpu-machine guides/existing-cluster questions",
     "Guides": "guides/add-models guides/from-ollama guides/from-llama-swap guides/from-vllm-or-kubeai "
     "guides/clients guides/coding-agents guides/keys "
     "guides/service guides/share-a-gpu guides/gpu-nodes guides/schedulers "

@@ -10,6 +10,7 @@ spec:
   rules:
     - matches:
         - path: { type: PathPrefix, value: /v1 }
+        - path: { type: PathPrefix, value: /api }    # for Ollama's clients
       timeouts: { request: 0s }    # no limit: a cold start takes minutes, a stream as long as its answer
       backendRefs:
         - name: models             # the LLMGateway's Service

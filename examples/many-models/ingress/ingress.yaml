@@ -20,3 +20,9 @@ spec:
               service:
                 name: models                                  # the LLMGateway's
                 port: { name: http }
+          - path: /api                                        # for Ollama's clients
+            pathType: Prefix
+            backend:
+              service:
+                name: models
+                port: { name: http }

@@ -42,6 +42,11 @@ FOREIGN_KINDS: Final = (
     ("karpenter.k8s.aws", "EC2NodeClass", "ec2nodeclasses"),
     ("karpenter.azure.com", "AKSNodeClass", "aksnodeclasses", "v1beta1"),
     ("scheduling.volcano.sh", "Queue", "queues", "v1beta1"),
+    ("kustomize.toolkit.fluxcd.io", "Kustomization", "kustomizations"),
+    ("source.toolkit.fluxcd.io", "HelmRepository", "helmrepositories"),
+    ("source.toolkit.fluxcd.io", "OCIRepository", "ocirepositories"),
+    ("helm.toolkit.fluxcd.io", "HelmRelease", "helmreleases", "v2"),
+    ("nfd.k8s-sigs.io", "NodeFeatureRule", "nodefeaturerules", "v1alpha1"),
 )
 INSTALL: Final = "helm install noctaya charts/operator -n noctaya-system --create-namespace --wait"
 REMOVE: Final = (
@@ -116,8 +121,9 @@ class Stage:
         cleanup.callback(lambda: self._operator and self._operator.stop())
         self.api = self._plane.client()
         self.shell = Shell(folder, kubeconfig=self._plane.kubeconfig())
-        for name in ("apps", "models", "monitoring"):
+        for name in ("apps", "monitoring", "flux-system"):
             self.api.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+        self.shell.run("kubectl create namespace models --save-config")  # an example applies it too
 
     def prepare(self, *, installed: bool) -> None:
         """Install Noctaya with the quickstart's service, or remove both."""
