@@ -132,3 +132,9 @@ def test_commands_in_hints_lead_to_the_cluster_that_was_asked() -> None:
         "`kubectl --kubeconfig 'my config' --context prod get pods` "
         "or helm --kubeconfig 'my config' --kube-context prod upgrade; `noctaya wake`, `pin`"
     )
+
+
+def test_a_model_above_a_shared_cards_memory_is_told_to_lower_its_fraction() -> None:
+    found = remedy("TooLarge", "it needs 22Gi of noctaya.io/gpu-memory, and the node has 20Gi")
+    assert "spec.resources.fraction.memory" in str(found)
+    assert "fraction" not in str(remedy("TooLarge", "it needs 22Gi of memory, and the node has 20Gi"))

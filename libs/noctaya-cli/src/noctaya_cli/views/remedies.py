@@ -20,6 +20,9 @@ from noctaya_api.conditions import (
     StepReason,
     WaitCause,
 )
+from noctaya_core.cluster import cards
+
+from noctaya_cli.text.scale_out import WITHOUT_METRIC
 
 
 class CommandReason(StrEnum):
@@ -92,9 +95,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Remove the annotation named in the message from the ScaledObject.",
     ),
     Reason.HPA_NOT_READY: Remedy(
-        "KEDA's HorizontalPodAutoscaler can't read its metric.",
-        "Check KEDA's metrics API: `kubectl get apiservice v1beta1.external.metrics.k8s.io`, then KEDA's "
-        "logs.",
+        "KEDA's HorizontalPodAutoscaler can't scale by load. The model still wakes and sleeps.",
+        f"The message has the autoscaler's error. {WITHOUT_METRIC}",
     ),
     Reason.FALLBACK_METRIC: Remedy(
         "The autoscaler uses a metric other than the service's demand.",
@@ -304,6 +306,11 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "A node has accelerators, but does not offer them to Pods.",
         "Repair the device plugin or the driver on that node. `noctaya doctor` names such nodes.",
     ),
+    WaitCause.GPU_MEMORY_UNDECLARED: Remedy(
+        f"The runtime shares a card by the node's resource `{cards.GPU_MEMORY}`, which is missing, 0, "
+        "or a number without a unit.",
+        "Run the command in the message, with the size that models may use of the card, such as 20Gi.",
+    ),
     WaitCause.REJECTED_BY_KUBELET: Remedy(
         "The scheduler finds a node, and that node's kubelet rejects the Pod.",
         "Restart the device plugin on the node in the message, or cordon the node.",
@@ -483,6 +490,11 @@ _TIED_TO_CACHE: Final = Remedy(
     "Make room there, or bring that node back if it is cordoned or down. With `cache.maxCopies` above 1 on a "
     "prewarmed `NodeLocalPVC`, or `--cache-copies 2`, a copy is made on another node after a minute.",
 )
+_ABOVE_DECLARED_MEMORY: Final = Remedy(
+    "The model asks for more of the shared card than its node gives to models, so waiting doesn't help.",
+    "Lower `spec.resources.fraction.memory` and the model's context, or raise the node's "
+    f"`{cards.GPU_MEMORY}`.",
+)
 _HELD_BY_VOLCANO: Final = Remedy(
     "Volcano has found no room for the Pod, in its queue or on the nodes.",
     "`kubectl describe podgroups` says which. If the queue is full, raise its `capability`, or stop one of "
@@ -496,6 +508,8 @@ def remedy(
     """Advice on a reason, which its message may narrow down; None when nothing has to be done."""
     if reason == WaitCause.UNSCHEDULABLE and "pod group is not ready" in message:
         return _HELD_BY_VOLCANO
+    if reason == WaitCause.TOO_LARGE and cards.GPU_MEMORY in message:
+        return _ABOVE_DECLARED_MEMORY
     if is_tied_to_cache and reason not in {WaitCause.DEVICE_PLUGIN_DOWN, WaitCause.TOO_LARGE}:
         return _TIED_TO_CACHE
     if reason == WaitCause.UNSCHEDULABLE and (shortage := _shortage(message, of_download=of_download)):
