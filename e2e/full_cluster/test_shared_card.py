@@ -103,7 +103,7 @@ def test_two_large_models_take_turns_on_a_shared_card_beside_a_small_one(
         traffic = Traffic(client, clients=1, pause=2, model=SMALL)
         with never_together(scene, declared), traffic:
             assert_answers(client, "chat", "coder", "chat")
-            assert "nothing was changed" in file.deploy().stdout
+            assert "unchanged: chat, coder, small" in file.deploy().stdout
             a_bad_edit_is_rolled_back(scene, file, client)
             the_sum_holds_without_the_operator(lab, scene, client)
             traffic.stop_and_check(at_least=10)

@@ -191,3 +191,21 @@ async def test_a_move_to_the_method_never_has_two_engines_on_the_card(declared: 
         assert world.update()["state"] == ("Verified" if declared else "RolledBack")
         (replica,) = world.replicas()
         assert (replica is world.replicas(ever=True)[0]) is (declared is None)
+
+
+@pytest.mark.release
+@simulated
+async def test_a_further_try_stops_no_uncounted_replica_that_serves() -> None:
+    async with World([card()]) as world:
+        await world.create(updatePolicy="Rollback", scaling={"min": 1})
+        await assert_answers(world, "chat")
+        world.fail_starts(100)
+        await world.change_runtime(container={"image": NEW})
+        await world.until(lambda: world.update()["state"] == "RolledBack")
+        world.fail_starts(0)
+        await assert_answers(world, "chat")
+        assert "retryAt" in world.update()
+        (replica,) = [pod for pod in world.replicas() if pod.is_ready]
+
+        await world.settle(3600)
+        assert not replica.has_ended
