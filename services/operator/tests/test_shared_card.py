@@ -140,6 +140,17 @@ async def test_the_status_names_what_the_node_lacks_until_it_is_declared(
 
 
 @simulated
+async def test_a_model_that_waits_for_a_pinned_one_names_the_cards_memory() -> None:
+    async with World([card()]) as world:
+        await world.change_runtime(accelerator=COUNTED)
+        await world.create("code", resources={"fraction": {"memory": "15Gi"}}, scaling={"min": 1})
+        await create(world, "chat", "17Gi")
+        wait = await await_wait(world)
+        assert wait["cause"] == "AcceleratorsInUse"
+        assert GPU_MEMORY in wait["message"]
+
+
+@simulated
 async def test_the_download_goes_to_the_declared_card_and_its_node_is_named_once_it_has_0() -> None:
     nodes = [card(None, name="gpu-0"), card(), card("8Gi", name="gpu-2")]
     nodes[0].is_preferred = True

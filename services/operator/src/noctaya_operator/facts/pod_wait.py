@@ -14,7 +14,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, WaitCause
 from noctaya_api.v1alpha1.llmservice_status import PodWait
-from noctaya_core.cluster.cards import declaring_command
+from noctaya_core.cluster.cards import GPU_MEMORY, declaring_command
 from noctaya_core.cluster.waits import WAITS, Outlook
 from noctaya_service.text.log_text import safe_line
 
@@ -46,7 +46,13 @@ from noctaya_operator.render.backend import BEFORE_START
 from noctaya_operator.room.claims import awaits_claim
 from noctaya_operator.room.placement import can_run, required_values
 from noctaya_operator.room.pods import describe
-from noctaya_operator.room.requests import KUEUE_QUEUE, accelerators_of, gates_of, reported_short
+from noctaya_operator.room.requests import (
+    KUEUE_QUEUE,
+    accelerators_of,
+    gates_of,
+    lacks_card_memory,
+    reported_short,
+)
 from noctaya_operator.room.shared_card import declared_memory, offers_memory, requested_memory, why_no_memory
 from noctaya_operator.room.shares import most_for_one_pod
 from noctaya_operator.watched import Watched
@@ -354,7 +360,8 @@ def of_present_nodes(
     shortages = [_shortage(spec, node) for node in suitable]
     if not all(shortages):
         in_use = "/" in resource and reported_short(pod)
-        return explain(WaitCause.ACCELERATORS_IN_USE, resource, pod) if in_use else None
+        lacking = GPU_MEMORY if lacks_card_memory(pod) else resource
+        return explain(WaitCause.ACCELERATORS_IN_USE, lacking, pod) if in_use else None
     old = (node for node in nodes if _is_old(node, now))
     if broken := sorted(key_of(node).name for node in _without_plugin(spec, old, labels)):
         return explain(WaitCause.DEVICE_PLUGIN_DOWN, f"node {broken[0]} has no allocatable {resource}", pod)

@@ -95,7 +95,12 @@ def reported_short(pod: Object) -> bool:
     """Whether the scheduler says that nodes lack a pruned Pod's main resource or its card's memory."""
     if device_class_of(pod):
         return "cannot allocate all claims" in _scheduler_message(pod)
-    return not insufficient(_scheduler_message(pod)).isdisjoint({main_resource(pod)[0], GPU_MEMORY})
+    return main_resource(pod)[0] in insufficient(_scheduler_message(pod)) or lacks_card_memory(pod)
+
+
+def lacks_card_memory(pod: Object) -> bool:
+    """Whether the scheduler says that nodes lack the memory of a shared card."""
+    return GPU_MEMORY in insufficient(_scheduler_message(pod))
 
 
 def _scheduler_message(pod: Object) -> str:
