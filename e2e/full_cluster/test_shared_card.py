@@ -159,6 +159,7 @@ def a_bad_edit_is_rolled_back(scene: Scene, file: ModelsFile, client: Client) ->
         assert_answers(client, "chat")
         traffic.stop_and_check(at_least=2, within=ANSWER_SECONDS)
     print(f"the edited model: {dict(traffic.outcomes)}, the slowest in {traffic.slowest:.1f} s")
+    assert "created InferenceRuntime" not in failed.stdout, "an edit keeps the model on its runtime"
     assert "--no-such-flag" in scene.status("chat")["update"]["failure"]["message"]
 
 

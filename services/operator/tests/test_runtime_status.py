@@ -103,3 +103,10 @@ async def test_an_edit_counts_as_observed_once_the_services_show_it(recovers: bo
         await cluster.until(lambda: status(cluster)["observedGeneration"] == 2)
 
         assert (cluster.status()["update"]["revision"] != before) == recovers
+
+
+async def test_a_runtime_for_a_shared_card_is_usable_although_it_needs_a_fraction() -> None:
+    async with Cluster() as cluster:
+        await cluster.change_runtime(accelerator={"sharing": {"method": "ExtendedResource"}})
+        assert status(cluster)["observedGeneration"] == 2
+        assert status(cluster)["conditions"][0]["status"] == "True"

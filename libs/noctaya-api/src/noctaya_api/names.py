@@ -16,6 +16,8 @@ LLMGATEWAY_KIND: Final = "LLMGateway"
 FIELD_MANAGER: Final = "noctaya-operator"
 CREATE_FIELD_MANAGER: Final = "noctaya-operator-create"
 FINALIZER_LLMGATEWAY: Final = f"{GROUP}/llmgateway"
+RESOURCE_GPU_MEMORY: Final = "noctaya.io/gpu-memory"
+"""The extended resource by which a node's owner gives models a part of one shared card, in bytes."""
 LEADER_LEASE: Final = "6d7012cb.noctaya.io"
 EVENT_CONTROLLER: Final = "llmservice-controller"
 

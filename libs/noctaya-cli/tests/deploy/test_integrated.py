@@ -4,6 +4,7 @@ import pytest
 from noctaya_api.quantity import parse_quantity
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.deploy import lookup
+from noctaya_cli.planner import engines
 
 from . import samples
 from .conftest import Deploy
@@ -169,3 +170,38 @@ def test_a_render_node_needs_a_runtime(api: Store, chat: Deploy, vendor: str, is
     api.collections[RUNTIMES] = [manifest]
     chat("--runtime=own", "--accelerator-memory=24Gi")
     assert has_ram_for_the_card(api) == is_integrated
+
+
+def test_a_service_on_two_cards_of_intel_keeps_them(api: Store, chat: Deploy) -> None:
+    offer(api, {"gpu.intel.com/xe": "2"}, ram="8Gi")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(engines, "with_render_node", lambda pool, _resource: pool)  # as before 0.13
+        chat("--accelerator-memory=12Gi")
+    before = {name: specs(api)["chat"][name] for name in ("runtime", "resources")}
+    assert before["resources"]["accelerators"] == 2
+    for more in ({}, {"noctaya.io/gpu-memory": "11Gi"}):
+        offer(api, {"gpu.intel.com/xe": "2", **more}, ram="8Gi")
+        assert chat("--keep", f"--sleep-after={len(more) + 2}h").exit_code == 0
+        assert before.items() <= specs(api)["chat"].items()
+
+
+def test_a_service_on_cpus_stays_off_a_second_vendors_gpu(api: Store, chat: Deploy) -> None:
+    offer(api, INTEL)
+    chat()
+    publish(api, "gpu.nvidia.com", {"productName": "NVIDIA L4"}, "23Gi")
+    chat("--sleep-after=3h")
+    assert build(api) == "server"
+
+
+def test_a_new_model_does_not_inherit_an_image_without_code_for_its_gpu(api: Store, chat: Deploy) -> None:
+    offer(api, {"amd.com/gpu": "1"}, {"amd.com/gpu.vram": "24G"})
+    chat("--name=first")
+    offer(api, {"amd.com/gpu": "1"}, {"amd.com/gpu.vram": "24G", "amd.com/gpu.device-id": "15bf"})
+    chat()
+    chat("--name=first", "--sleep-after=3h")
+    assert (build(api), build(api, "first")) == ("server-vulkan", "server-rocm")
+
+
+def test_memory_that_the_firmware_may_have_set_aside_counts_in_full(api: Store, chat: Deploy) -> None:
+    offer(api, {"amd.com/gpu": "1"}, {"amd.com/gpu.vram": "16G", "amd.com/gpu.device-id": "1586"}, ram="15Gi")
+    assert "may not fit" not in chat("--context-length=16k").output

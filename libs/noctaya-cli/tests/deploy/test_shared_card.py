@@ -4,6 +4,7 @@ import pytest
 from noctaya_api.quantity import parse_quantity
 from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.deploy import lookup
+from noctaya_cli.planner import requests
 
 from . import samples
 from .conftest import Deploy
@@ -246,3 +247,61 @@ def test_without_the_resource_deploy_says_how_to_declare_it(api: Store, deploy: 
     assert command in said
     api.collections[NODES] = [samples.gpu_node(count=2)]
     assert MEMORY not in deploy("--name=cards", uri="hf://org/huge").output
+
+
+def test_the_declaration_stays_with_a_card_whose_plugin_is_down(api: Store, deploy: Deploy) -> None:
+    offered = sliced(api, has_labels=False)["status"]["allocatable"]
+    offered["gpu.intel.com/i915"] = "3"
+    deploy(uri="hf://org/large")
+    offered["nvidia.com/gpu"] = "0"
+    assert "offers no nvidia.com/gpu now" in deploy("--sleep-after=3h", uri="hf://org/large").stderr
+    assert "see its device plugin" in deploy(uri="hf://org/small").output
+    assert specs(api)["small"]["resources"]["accelerators"] == 0
+
+
+def test_a_node_without_a_declaration_leads_to_no_second_share(api: Store, deploy: Deploy) -> None:
+    declaring = sliced(api, has_labels=False)
+    api.collections[NODES] = [declaring, samples.node("other", resources={"nvidia.com/gpu": "1"})]
+    deploy("--accelerator-memory=24Gi", uri="hf://org/huge")
+    assert specs(api)["huge"]["resources"]["accelerators"] == 1
+
+
+def test_an_engine_that_cannot_be_held_to_its_part_does_not_spill(api: Store, deploy: Deploy) -> None:
+    sliced(api, "8Gi")
+    assert "does not fit" in deploy("--engine=ollama", uri="hf://org/large").stderr
+    assert "does not fit" in deploy("--", "--fit-target", "512", uri="hf://org/large").stderr
+    assert deploy("--engine=ollama", uri="hf://org/small").exit_code == 0
+
+
+def test_a_flag_that_overrules_the_limit_is_named(api: Store, deploy: Deploy) -> None:
+    sliced(api)
+    assert "with your --gpu-memory-utilization, the" in deploy("--", "--gpu-memory-utilization=0.95").output
+
+
+def test_smaller_requests_alone_restart_no_engine(api: Store, deploy: Deploy, apply: Deploy) -> None:
+    api.collections[NODES] = [samples.gpu_node()]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(requests, "_GGML_CORES", 4)
+        deploy(uri="hf://org/small")
+    apply("models: {small: hf://org/small}")
+    assert specs(api)["small"]["resources"]["cpu"] == "4"
+
+
+def test_a_declaration_counts_before_the_kubelet_has_copied_it(api: Store, deploy: Deploy) -> None:
+    sliced(api, None)["status"]["capacity"] = {MEMORY: "20Gi"}
+    deploy(uri="hf://org/small")
+    assert method_of(api, "small") == "ExtendedResource"
+
+
+def test_a_model_is_not_counted_with_less_than_it_takes(api: Store, deploy: Deploy) -> None:
+    sliced(api, "20Mi")
+    assert "doesn't fit into the noctaya.io/gpu-memory of node l4" in deploy(uri="hf://org/small").stderr
+    assert OWN_SERVICES not in api.collections
+
+
+def test_partitions_with_their_own_memory_are_not_a_shared_card(api: Store, deploy: Deploy) -> None:
+    offered = {"nvidia.com/mig-1g.5gb": "2", "nvidia.com/mig-3g.20gb": "1", MEMORY: "30Gi"}
+    api.collections[NODES] = [samples.node(resources=offered)]
+    deploy(uri="hf://org/large")
+    assert "3g-20gb" in specs(api)["large"]["runtime"]["name"]
+    assert method_of(api, "large") is None

@@ -54,7 +54,10 @@ def test_an_example_recovers_from_a_frozen_engine_and_a_stalled_answer(folder: P
     assert health_path(runtime) == FAMILIES[runtime.spec.family].health_path
     if not all(service.spec.scaling.standby for service in found.services):
         probe = plan_probes(runtime).liveness
-        assert (probe.period * probe.failure_threshold, probe.timeout, probe.grace) == (60, 10, 2)
+        # This route waits for the running step, to which vLLM gives five minutes.
+        awaits_step = runtime.spec.family == "vllm" and probe.action.path == "/health_generate"
+        seconds = 300 if awaits_step else 60
+        assert (probe.period * probe.failure_threshold, probe.timeout, probe.grace) == (seconds, 10, 2)
 
 
 @pytest.mark.parametrize("family", PROGRAMS)

@@ -17,7 +17,7 @@ from typing import Final
 
 from noctaya_api.conditions import RuntimeConditionType, RuntimeReason, StepReason
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
-from noctaya_api.v1alpha1.inference_runtime import InferenceRuntimeStatus
+from noctaya_api.v1alpha1.inference_runtime import InferenceRuntimeStatus, SharingMethod
 from pydantic import ValidationError
 
 from noctaya_operator.apply.kept_image import ImageKeeper, starting
@@ -150,16 +150,14 @@ def _try_plan(runtime: Object, defaults: Defaults) -> tuple[ServicePlan | None, 
     except ValidationError as error:
         return None, Verdict(False, StepReason.INVALID_SPEC, explain(error))
     try:
-        plan = plan_service(_anything(parsed.name), runtimes=[parsed], defaults=defaults)
+        plan = plan_service(_anything(parsed), runtimes=[parsed], defaults=defaults)
     except PlanError as error:
         return None, Verdict(False, error.reason, error.message)
     return plan, Verdict(True, RuntimeReason.VALID, "services can be served by this runtime")
 
 
-def _anything(runtime: str) -> LLMService:
-    return LLMService.model_validate(
-        {
-            "metadata": {"name": "any", "namespace": "any"},
-            "spec": {"model": {"source": {"uri": "hf://any/model"}}, "runtime": {"name": runtime}},
-        }
-    )
+def _anything(runtime: InferenceRuntime) -> LLMService:
+    spec: Object = {"model": {"source": {"uri": "hf://any/model"}}, "runtime": {"name": runtime.name}}
+    if runtime.spec.accelerator.method is SharingMethod.EXTENDED_RESOURCE:
+        spec["resources"] = {"fraction": {"memory": "1Gi"}}  # which that method asks of each service
+    return LLMService.model_validate({"metadata": {"name": "any", "namespace": "any"}, "spec": spec})

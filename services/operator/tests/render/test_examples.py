@@ -103,7 +103,7 @@ def everything() -> Manifests:
 def test_r25_there_is_an_example_for_each_profile_and_no_other() -> None:
     folders = {str(file.parent.relative_to(EXAMPLES)) for file in EXAMPLES.rglob("service.yaml")}
     plain = {"quickstart", "second-model", "schedules", "pod-template", "fallback"}
-    plain |= {"schedulers/hami", "schedulers/volcano"}
+    plain |= {"schedulers/hami", "schedulers/volcano", "render-node"}
     assert {name for name in folders if not name.startswith("security/")} == {*PROFILES, *ENGINES, *plain}
 
 
@@ -126,7 +126,7 @@ def test_r25_an_example_gets_its_device_and_its_nodes(folder: str) -> None:
     assert pod["nodeSelector"] == profile.nodes
     assert pod["terminationGracePeriodSeconds"] == profile.grace
     assert container["startupProbe"]["failureThreshold"] == profile.failures
-    assert container["livenessProbe"]["failureThreshold"] == 6
+    assert container["livenessProbe"]["failureThreshold"] == (30 if folder.startswith("nvidia/") else 6)
     assert container["args"][: len(profile.command)] == list(profile.command)
     path = plan.source.path if plan.prewarm is None else plan.prewarm.target
     assert container["args"][len(profile.command)] == path

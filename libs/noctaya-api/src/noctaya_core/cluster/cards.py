@@ -10,12 +10,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from noctaya_api import names
 from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 
 WHOLE: Final = 100
 """The cores, and the percentage of memory, of a whole card."""
-GPU_MEMORY: Final = "noctaya.io/gpu-memory"
-"""The extended resource by which a node's owner gives models a part of one shared card, in bytes."""
+GPU_MEMORY: Final = names.RESOURCE_GPU_MEMORY
 GKE_PARTITION: Final = "cloud.google.com/gke-gpu-partition-size"
 AMD_PARTITION_LABELS: Final = ("amd.com/compute-memory-partition", "amd.com/gpu.compute-memory-partition")
 AMD_RESOURCE: Final = re.compile(r"amd\.com/(gpu|[sdtqc]px_nps\d)")

@@ -46,8 +46,8 @@ def added_size(fit: Fit, grown: Fit) -> Size:
     return Size(device=after.device - before.device, host=after.host - before.host)
 
 
-def shortage(fit: Fit, *, wants_slots: bool) -> str:
-    """Say what a model lacks because no memory was spare; empty if it lacks nothing."""
+def shortage(fit: Fit, *, wants_slots: bool, has_share: bool = False) -> str:
+    """Say what a model lacks because no memory was spare, or none in its share; empty if it lacks nothing."""
     use, effects = fit.layout.use, list[str]()
     if wants_slots and use.own_slots and not fit.choice.slots:
         effects.append("long requests run one at a time")
@@ -58,6 +58,8 @@ def shortage(fit: Fit, *, wants_slots: bool) -> str:
         )
     if not effects:
         return ""
+    if has_share:
+        return f"within its share, {', and '.join(effects)}; `memory` in a models file sets a larger share"
     return f"for lack of spare memory, {', and '.join(effects)}; a shorter context needs less"
 
 

@@ -62,7 +62,7 @@ class Constraints:
     has_neighbours: bool = False
     """Whether other models may run on its devices at the same time."""
     stays_on_device: bool = False
-    """Whether an engine that could spill gets a shorter context instead, and so needs no margin."""
+    """Whether an engine that could spill gets a shorter context instead."""
 
 
 class ContextSource(Enum):
@@ -124,8 +124,9 @@ def fit(
         first = group[0] if group else None
         stated_context = constraints.context or settings.context
         use = traits.memory_use(model, first, constraints.build, line)
-        if constraints.stays_on_device and use.takes_placement:
-            use = replace(use, spills=False, margin=0)
+        if constraints.stays_on_device:
+            # An engine whose margin can't be set spills unless that much is free.
+            use = replace(use, spills=False, margin=0 if use.takes_placement else use.margin)
         return Layout(
             model=model,
             use=use,

@@ -118,7 +118,7 @@ def read_device(
     is_integrated = product.shares_host_memory and not is_carved_out
     # AMD's driver maps half of the RAM by default.
     least = ram // 2 if vendor is Vendor.AMD else ram
-    if is_integrated and ram and not least <= memory <= ram:
+    if is_integrated and ram and (memory < least or published > ram):
         memory = min(max(memory, least), ram)
         source = "the node's RAM"
     capability, driver = product.capability, parse_version(labels.get(f"{resource}.driver-version", ""))

@@ -91,6 +91,8 @@ class Accelerator:
     """Among how many Pods each device is shared, by time-slicing or MPS."""
     mps: bool = False
     """Whether each of them is limited to its part of the memory."""
+    is_mig: bool = False
+    """Whether each device is a partition with memory of its own."""
     may_be_shares: bool = False
     """Whether `count` is probably one device, offered several times."""
     sliced_cards: int = 0
@@ -148,6 +150,8 @@ class Pool:
     """Those that keep Pods away."""
     accelerators: Mapping[str, Accelerator] = field(default_factory=dict)
     """By resource name; every extended resource, since a runtime may name any."""
+    withdrawn: tuple[str, ...] = ()
+    """The accelerator resources of which it offers none now, as while their device plugin is down."""
     gpu_memory: int | None = None
     """Bytes of its one shared card that its owner gives the models; None if that is not declared."""
     cards: tuple[Device, ...] = ()
@@ -243,6 +247,9 @@ def _node(raw: Mapping[str, Any]) -> Pool:
     taints = (raw.get("spec") or {}).get("taints") or ()
     counts = {name: int(amount_of(amount)) for name, amount in allocatable.items() if "/" in name}
     gpu_memory = counts.pop(GPU_MEMORY, None)
+    # The kubelet makes a new declaration allocatable only some seconds later.
+    if (declared := (status.get("capacity") or {}).get(GPU_MEMORY)) is not None:
+        gpu_memory = int(amount_of(declared))
     return Pool(
         name=str(metadata.get("name")),
         cpu=amount_of(allocatable.get("cpu")),
@@ -254,6 +261,7 @@ def _node(raw: Mapping[str, Any]) -> Pool:
             for name, count in counts.items()
             if count > 0
         },
+        withdrawn=tuple(name for name, count in counts.items() if not count and vendor_of(name)),
         gpu_memory=gpu_memory,
         distribution=distribution,
         needs_nvidia_class=bool(distribution) and _has_optional_nvidia_handler(raw),
@@ -290,6 +298,7 @@ def read_accelerator(cards: Cards, labels: Mapping[str, str], *, ram: int) -> Ac
         slots=cards.shares if is_shared else 0,
         sliced_cards=devices if is_shared and not cards.is_mig else 0,
         mps=cards.uses_mps,
+        is_mig=cards.is_mig,
     )
 
 

@@ -26,8 +26,12 @@ class Fault(NamedTuple):
 
 
 def declared_card(pool: Pool) -> Accelerator | None:
-    """Find the accelerator that a node's declaration is about. Beside an integrated GPU it is the card."""
-    offered = [each for each in pool.accelerators.values() if vendor_of(each.resource) and not each.claimed]
+    """Find the accelerator that a node's declaration is about. None while it is not offered.
+
+    Beside an integrated GPU, that is the card, also while the card's device plugin is down.
+    """
+    known = (each for each in pool.accelerators.values() if vendor_of(each.resource))
+    offered = [each for each in known if not (each.claimed or each.is_mig)]
     if pool.gpu_memory is None or not offered:
         return None
 
@@ -35,7 +39,9 @@ def declared_card(pool: Pool) -> Accelerator | None:
         is_renamed = each.resource.endswith(".shared")
         return (is_intel_gpu(each.resource), each.shares_host_memory, not is_renamed, each.resource)
 
-    return min(offered, key=rank)
+    card = min(offered, key=rank)
+    is_beside_card = any(vendor_of(name) is not vendor_of(card.resource) for name in pool.withdrawn)
+    return None if is_beside_card and (card.needs_vulkan or card.shares_host_memory) else card
 
 
 def is_declared(pool: Pool, resource: str) -> bool:
@@ -43,7 +49,7 @@ def is_declared(pool: Pool, resource: str) -> bool:
     if pool.gpu_memory is None or resource not in pool.accelerators:
         return False
     card = declared_card(pool)
-    return card is None or card.resource == resource or vendor_of(resource) is None
+    return vendor_of(resource) is None or (card is not None and card.resource == resource)
 
 
 def declaration_problem(pool: Pool) -> Fault | None:
@@ -53,9 +59,8 @@ def declaration_problem(pool: Pool) -> Fault | None:
     cause = "as after its kubelet has lost its state"
     if pool.gpu_memory:
         cause = "which is bytes, since it has no unit"
-    command = declare_command(pool, declared_card(pool))
     what = f"node {pool.name} offers {pool.gpu_memory} of {GPU_MEMORY}, {cause}"
-    return Fault(what, f"set it again with `{command}`")
+    return Fault(what, f"set it again with `{declaring_command(pool.name)}`")
 
 
 def declare_command(pool: Pool, card: Accelerator | None, memory: int = 0) -> str:

@@ -9,14 +9,13 @@ from noctaya_cli.nodes.shared_card import (
     HOW_TO_MOVE,
     declare_command,
     fraction_problem,
-    is_counted,
     is_declared,
     shared_nodes,
 )
 from noctaya_cli.planner.placement import Placement
 from noctaya_cli.planner.target import Engine, Object, Target, value_at
 from noctaya_cli.text.notes import Note, warning
-from noctaya_cli.text.sizes import size_text
+from noctaya_cli.text.sizes import MIB, size_text
 from noctaya_cli.text.words import listed
 
 
@@ -38,6 +37,8 @@ def card_notes(placement: Placement, service: Object, target: Target) -> Iterato
             "the engine fills the card's free memory, and may exceed its part, since no label says how "
             f"much the card has; give that with {placement.spec.option('acceleratorMemory')}",
         )
+    if card.declared and (flag := _overruling_flag(placement)):
+        yield warning("shared-card", f"with your {flag}, the engine may take more than its part of the card")
     if placement.count > 1 and not card.memory and _may_declare(placement):
         yield warning(
             "slices",
@@ -46,16 +47,23 @@ def card_notes(placement: Placement, service: Object, target: Target) -> Iterato
         )
 
 
+def _overruling_flag(placement: Placement) -> str:
+    """Name the user's flag that wins over the limit for a model's part of a shared card."""
+    fit, size = placement.fit, placement.size
+    stated = fit.layout.settings.memory_fraction * min(fit.layout.memories)
+    return placement.traits.sizing.memory_fraction.flags[0] if size and stated > size.device + MIB else ""
+
+
 def service_card_notes(engine: Engine, service: Object, target: Target) -> Iterator[Note]:
     """Warn if a service or a neighbour isn't counted on a shared card, or if its part is not offered."""
     nodes = shared_nodes(engine.runtime, target.pools)
-    if nodes and not engine.needs_size and not engine.method:
+    if nodes and not engine.is_counted and not engine.method:
         yield warning(
             "uncounted",
             f"it doesn't request {GPU_MEMORY}, so on node {nodes[0].name} it may start beside models that "
-            f"leave it no room. To have it counted, {_how_to_count(service)}",
+            f"leave it no room. {_remedy(engine, service)}",
         )
-    if not (nodes and engine.needs_size):
+    if not (nodes and engine.is_counted):
         return
     fraction = value_at(service, "spec.resources.fraction", Object()).get("memory", 0)
     if problem := fraction_problem(int(amount_of(fraction)), nodes):
@@ -69,15 +77,18 @@ def service_card_notes(engine: Engine, service: Object, target: Target) -> Itera
         )
 
 
-def _how_to_count(service: Object) -> str:
-    has_standby = value_at(service, "spec.scaling.standby", "")
-    return f"leave standby out, and {HOW_TO_MOVE}" if has_standby else HOW_TO_MOVE
+def _remedy(engine: Engine, service: Object) -> str:
+    if any(not is_declared(pool, engine.resource) for pool in engine.pools):
+        return "To keep it on its other nodes, give a node selector"
+    if value_at(service, "spec.scaling.standby", ""):
+        return f"To have it counted, leave standby out, and {HOW_TO_MOVE}"
+    return f"To have it counted, {HOW_TO_MOVE}"
 
 
 def _uncounted(nodes: list[Pool], target: Target) -> Iterator[str]:
     for name, runtime in sorted(target.runtime_by_service.items()):
         engine = target.engine(runtime)
-        if engine and not is_counted(engine.runtime) and shared_nodes(engine.runtime, nodes):
+        if engine and not engine.is_counted and shared_nodes(engine.runtime, nodes):
             yield name
 
 

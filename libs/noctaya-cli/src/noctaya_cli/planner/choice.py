@@ -165,6 +165,11 @@ def _best_on_cluster(
         if best.accelerator and best.accelerator.declared == room:
             where = f"the {GPU_MEMORY} of node {best.pool.name}"
         raise OptionError(f"`memory` is {size_text(spec.memory)}, but {where} has {size_text(room)}")
+    if best.engine.is_counted and (whole := (best.unshared or best).fit).is_tight:
+        # The scheduler would count it with less than it takes.
+        remedies = (f"  {each}" for each in _with_room(best, models, engines, target))
+        head = f"{spec.uri} doesn't fit into the {GPU_MEMORY} of node {best.pool.name}"
+        raise OptionError("\n".join((head, *whole.warnings, *remedies)))
     better = () if best.is_roomy else _with_room(best, models, engines, target)
     warnings = (*best.fit.warnings, *(f"with more room: {each}" for each in better))
     return replace(best, result=replace(best.fit, warnings=warnings))
@@ -238,7 +243,7 @@ def _refusal(
     on_cpus, standby = any(each.is_roomy for each in cpus), spec.option("standby")
     if unknown := next((each for each in candidates if each.memory_is_unknown and each.result.layout), None):
         cause = f"node {unknown.pool.name} doesn't say how much memory its {unknown.engine.resource} has"
-        if unknown.engine.needs_size:
+        if unknown.engine.is_counted:
             cause += f" in all, and {unknown.traits.title}'s limit is a part of that"
         if reason := target.unreadable.get("nodes"):
             cause = f"the cluster's accelerators are unknown: {reason}"
@@ -341,7 +346,7 @@ def _nowhere(
         return
     if counts and spec.accelerators != 0:
         yield f"no suitable node has that many accelerators for one Pod; the most is {max(counts)}"
-        if any(each.needs_size for each in engines):
+        if any(each.is_counted for each in engines):
             yield f"a node that offers {GPU_MEMORY} counts as one card"
         return
     nodes = [node for node in target.pools if node.matches(spec.selector)]

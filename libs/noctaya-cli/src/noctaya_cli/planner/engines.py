@@ -104,6 +104,7 @@ def find_engines(
         new = (image_engine(InferenceRuntime.model_validate(each), each) for each in manifests)
         engines = [_with_pools(each, target) for each in admitted_engines((*existing, *new), target)]
         check_image(spec, engines)
+        engines = [each for each in engines if each.runtime.name == former or not _lacks_code(each, spec)]
         # A model that may be running is not moved unasked, and a group of a fixed size keeps its runtimes.
         engines = [
             each
@@ -219,6 +220,17 @@ def _is_reusable(engine: Engine, spec: ModelSpec) -> bool:
     return is_suitable and any(".Model." in text for text in texts)
 
 
+def _lacks_code(engine: Engine, spec: ModelSpec) -> bool:
+    """Tell whether a runtime has its vendor's usual image, although all of its GPUs need another."""
+    fields = engine.runtime.spec
+    if spec.image or not (engine.resource and engine.pools):
+        return False
+    usual = default_image(engine.family, fields.vendor, spec.image_registry)
+    devices = (pool.accelerators[engine.resource] for pool in engine.pools)
+    needed = {default_image(engine.family, fields.vendor, spec.image_registry, each) for each in devices}
+    return fields.container.image == usual and usual not in needed
+
+
 def _with_pools(engine: Engine, target: Target, *, lenient: bool = False) -> Engine:
     """Give an engine the pools in which its Pods may land."""
     accelerator, resource = engine.runtime.spec.accelerator, engine.resource
@@ -238,14 +250,14 @@ def _with_pools(engine: Engine, target: Target, *, lenient: bool = False) -> Eng
 
 def _as_seen_by(engine: Engine, pool: Pool) -> Pool:
     """Complete a pool's accelerator with what only the runtime tells."""
-    if engine.needs_size:
+    if engine.is_counted:
         return with_shared_card(pool, engine.resource)
     return with_render_node(pool, engine.resource) if is_render_node(engine) else pool
 
 
 def _has_devices_for(pool: Pool, engine: Engine) -> bool:
     """Tell whether a pool has an engine's accelerators. No GPU is rented unasked for an engine on CPUs."""
-    if engine.needs_size:
+    if engine.is_counted:
         return is_declared(pool, engine.resource)
     if engine.resource:
         return engine.resource in pool.accelerators
@@ -280,7 +292,7 @@ def _allows_standby(engine: Engine, spec: ModelSpec) -> bool:
 
 
 def _shares_memory(engine: Engine, spec: ModelSpec, target: Target) -> bool:
-    if engine.needs_size:
+    if engine.is_counted:
         return True
     if target.has_old_crds or not (spec.from_file and engine.resource):
         return False

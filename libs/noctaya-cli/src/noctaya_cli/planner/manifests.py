@@ -26,6 +26,7 @@ from noctaya_cli.manifests.runtimes import STALL_TIMEOUT
 from noctaya_cli.manifests.templates import in_weights, literal
 from noctaya_cli.models.on_disk.ollama_store import SCHEME
 from noctaya_cli.nodes.autoscaling import NODE_MINUTES
+from noctaya_cli.nodes.offers import amount_of
 from noctaya_cli.planner.arguments import flags_of
 from noctaya_cli.planner.cache_copies import copy_fields
 from noctaya_cli.planner.description import describe_placement
@@ -216,9 +217,11 @@ def with_former_engine(manifest: Object, placement: Placement, stored: StoredMod
 
     A new plan also differs by which nodes are up and by the release, which is no reason for a restart.
     """
-    if not (
-        stored and stored.has_same_engine and as_stored(placement, stored.service).size == placement.size
-    ):
+    if stored is None:
+        return manifest
+    if placement.count and _only_requests_less(manifest, stored):
+        return manifest | {"spec": manifest["spec"] | {"resources": stored.written["spec"]["resources"]}}
+    if not (stored.has_same_engine and as_stored(placement, stored.service).size == placement.size):
         return manifest
     fixed = ("spec.runtime.name", ""), ("spec.resources.accelerators", 0)
     if any(value_at(manifest, *each) != value_at(stored.written, *each) for each in fixed):
@@ -240,6 +243,17 @@ def with_former_engine(manifest: Object, placement: Placement, stored: StoredMod
             concurrency=value_at(stored.written, "spec.scaling.concurrency", 0)
         )
     return manifest | {"metadata": metadata, "spec": fields}
+
+
+def _only_requests_less(manifest: Object, stored: StoredModel) -> bool:
+    """Tell whether a plan gives the engine the same command line and devices, and no more CPU or RAM."""
+    new, old = (value_at(each, "spec", Object()) for each in (manifest, stored.written))
+    if stored.has_new_source or new["runtime"] != old.get("runtime"):
+        return False
+    planned, present = new["resources"], old.get("resources", {})
+    has_same_devices = all(planned.get(name) == present.get(name) for name in ("accelerators", "fraction"))
+    is_enough = all(amount_of(planned[name]) <= amount_of(present.get(name)) for name in ("cpu", "memory"))
+    return has_same_devices and is_enough
 
 
 def _description(service: Object) -> ModelDescription | None:

@@ -147,7 +147,7 @@ class Placement:
     @property
     def memory_is_unknown(self) -> bool:
         """Whether a node's accelerator has unknown memory. A machine can just try, so it is trusted."""
-        if self.engine.needs_size and self.traits.sizing.memory_fraction.flags:
+        if self.engine.is_counted and self.traits.sizing.memory_fraction.flags:
             return not self.knows_card_total  # its limit is a part of that
         return bool(self.count) and not (self.device_memory or self.pool.cards)
 
@@ -231,7 +231,7 @@ def place(
         accelerator = pool.accelerators[engine.resource]
         sleepers = standby.most_sleepers(target, accelerator, 0) if spec.standby else 0
         device, memory = _node_device(spec, engine, pool, is_awake_alone=bool(sleepers))
-        if engine.needs_size:
+        if engine.is_counted:
             device, memory = _shared_card(spec, engine, accelerator, unshared=unshared)
         elif unshared:
             sharing = engine.runtime.spec.accelerator.sharing
@@ -248,10 +248,13 @@ def place(
         split = binding.split if binding.is_only_count else ()
         constraints = replace(constraints, line=line, is_bound=True, split=split)
     result = fit(model, engine.family, devices, host, constraints)
-    if count and engine.needs_size:
+    if count and engine.is_counted:
         # As with a stated `memory`, a model leaves the card only if no useful context fits there.
         unspilled = fit(model, engine.family, devices, host, replace(constraints, stays_on_device=True))
-        result = unspilled if isinstance(unspilled, Fit) and not unspilled.is_tight else result
+        has_room = isinstance(unspilled, Fit) and not unspilled.is_tight
+        # Only llama-server can be told how much of the card it must leave free.
+        may_spill = result.layout is not None and result.layout.use.takes_placement
+        result = result if may_spill and not has_room else unspilled
     bound_to = result.choice.devices if constraints.is_bound and isinstance(result, Fit) else ()
     return Placement(
         spec=spec,
@@ -493,10 +496,10 @@ def _node_device(spec: ModelSpec, engine: Engine, pool: Pool, *, is_awake_alone:
     accelerator = pool.accelerators[engine.resource]
     device = accelerator.device(engine.runtime.spec.vendor)
     # The scheduler counts an integrated GPU's memory as RAM, so its time slices need not divide it.
-    is_counted = device.shares_host_memory and not accelerator.mps
-    parts = 1 if is_awake_alone or is_counted else accelerator.shares
+    is_ram = device.shares_host_memory and not accelerator.mps
+    parts = 1 if is_awake_alone or is_ram else accelerator.shares
     memory = spec.accelerator_memory or device.memory // parts
-    if device.shares_host_memory and pool.memory:
+    if device.shares_host_memory and pool.memory and not device.memory:
         memory = min(memory, pool.memory)
     device = replace(device, memory=max(device.memory, memory))
     return device, min(spec.memory, device.memory) or memory

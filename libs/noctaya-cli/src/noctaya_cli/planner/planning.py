@@ -22,6 +22,7 @@ from noctaya_cli.planner.choice import choose_placement
 from noctaya_cli.planner.downloads import cache_size, with_cluster_download
 from noctaya_cli.planner.engines import placed_engine
 from noctaya_cli.planner.families import choose_families
+from noctaya_cli.planner.integrated import with_proven_cards
 from noctaya_cli.planner.manifests import (
     runtime_manifest_for,
     service_manifest,
@@ -195,7 +196,7 @@ def _place_all(
         )
         former = _runtime_of(stored)
         try:
-            own_target = with_exemption(target, spec, stored)
+            own_target = with_proven_cards(with_exemption(target, spec, stored), spec, stored)
             best = choose_placement(spec, choices[spec.name], own_target, tasks=tasks, former=former)
             best = within_stated_memory(best, target)
         except OptionError as error:

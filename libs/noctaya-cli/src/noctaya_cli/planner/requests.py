@@ -9,7 +9,6 @@ from dataclasses import replace
 from typing import Final
 
 from noctaya_api.quantity import canonical_quantity
-from noctaya_api.v1alpha1.inference_runtime import SharingMethod
 from noctaya_core.cluster.autopilot import is_autopilot_node
 from noctaya_core.engine.memory import DEFAULT_PROMPT_CACHE
 from noctaya_core.engine.settings import CommandLine, Option
@@ -96,9 +95,7 @@ def working_cores(placement: Placement) -> float:
         return max(1, math.floor(4 * cores)) / 4
     # Pods on standby keep their cores while they hold none of the device.
     part = 1 if placement.sleepers else size.device / max(placement.fit.layout.memories)
-    # A node that declares memory has one card, however many shares of it there are.
-    devices = 1 if placement.engine.method is SharingMethod.EXTENDED_RESOURCE else device.pods
-    cores = min(_CORES * count, _SHARED_CPU * placement.pool.cpu * part * count / devices or 1)
+    cores = min(_CORES * count, _SHARED_CPU * placement.pool.cpu * part * count / device.pods or 1)
     return max(1, int(100 * cores)) / 100
 
 
@@ -136,7 +133,8 @@ def _memory_for_whole_devices(placement: Placement) -> str:
         on_devices = fit.estimate.main.total if fit.layout.shares_host_memory else 0
         needed = min(_ggml_memory(placement) + on_devices, max(roomy + on_devices, held))
         memory = _within_node(needed, placement)
-    gibibytes = min(math.ceil(memory / GIB), placement.pool.memory // GIB or math.inf)
+    whole = math.ceil(memory / GIB) * GIB
+    gibibytes = _within_node(whole, placement) // GIB
     return f"{max(1, gibibytes, placement.standby_memory // GIB)}Gi"
 
 

@@ -55,18 +55,19 @@ def with_one_way_of_sharing(
     """
     if "nodes" in target.unreadable or spec.accelerators == 0:
         return list(engines)
-    others = [each for each in engines if not each.needs_size]
-    counted = [each for each in engines if each.needs_size and each.pools]
-    has_other_way = bool(before and before.resource and not before.needs_size)
+    others = [each for each in engines if not each.is_counted]
+    counted = [each for each in engines if each.is_counted and each.pools]
+    has_other_way = bool(before and before.resource and not before.is_counted)
     if not spec.runtime:
         if spec.standby or has_other_way:
             return others
         counted = [each for each in counted if _may_be_chosen(each, before)]
     required = next(iter(engines), None) if spec.runtime else before
-    if required and required.needs_size and not (counted or (spec.node_selector and not spec.runtime)):
-        _check_declared(required, target)
+    if required and required.is_counted and not (counted or (spec.node_selector and not spec.runtime)):
+        raise OptionError(_no_card(required, target))
     cards = {(pool.name, each.resource) for each in counted for pool in each.pools}
-    others = [each for each in others if not _is_only_on(each, cards)]
+    # An engine without nodes may stand for an empty pool, but not one that has just lost its nodes here.
+    others = [rest for each in others if (rest := _off_cards(each, cards)).pools or not each.pools]
     return _without_problems(counted, others, target)
 
 
@@ -75,20 +76,24 @@ def _may_be_chosen(engine: Engine, before: Engine | None) -> bool:
     return is_former or any(not pool.scales for pool in engine.pools)
 
 
-def _is_only_on(engine: Engine, cards: set[tuple[str, str]]) -> bool:
-    return bool(engine.pools) and all((pool.name, engine.resource) in cards for pool in engine.pools)
+def _off_cards(engine: Engine, cards: set[tuple[str, str]]) -> Engine:
+    return replace(
+        engine, pools=tuple(each for each in engine.pools if (each.name, engine.resource) not in cards)
+    )
 
 
-def _check_declared(engine: Engine, target: Target) -> None:
-    """Raise OptionError if an engine's nodes have its card, and none of them declares the memory."""
+def _no_card(engine: Engine, target: Target) -> str:
+    """Say why a runtime that shares a card has no node."""
+    head = f"the runtime {engine.runtime.name} shares a card by {GPU_MEMORY}"
     selector = engine.runtime.spec.accelerator.node_labels
-    nodes = [pool for pool in target.pools if engine.resource in pool.accelerators and pool.matches(selector)]
-    if nodes and not any(is_declared(node, engine.resource) for node in nodes):
-        command = declare_command(nodes[0], nodes[0].accelerators[engine.resource])
-        raise OptionError(
-            f"the runtime {engine.runtime.name} shares a card by {GPU_MEMORY}, which none of its nodes "
-            f"offers; to declare it: {command}"
-        )
+    nodes = [pool for pool in target.pools if pool.matches(selector)]
+    if down := next((pool for pool in nodes if engine.resource in pool.withdrawn), None):
+        return f"{head}, but node {down.name} offers no {engine.resource} now; see its device plugin"
+    for pool in nodes:
+        if engine.resource in pool.accelerators and pool.gpu_memory is None:
+            command = declare_command(pool, pool.accelerators[engine.resource])
+            return f"{head}, which none of its nodes offers; to declare it: {command}"
+    return f"{head}, and no node that takes its Pods offers that with {engine.resource} now"
 
 
 def _without_problems(counted: Sequence[Engine], others: Sequence[Engine], target: Target) -> list[Engine]:

@@ -63,7 +63,7 @@ def size_models(
         if not (target.is_machine or group.models.keys().isdisjoint(edited)):
             notes += map(partial(note, "together"), group.lines(sized))
     for name, each in sized.items():
-        if each.engine.needs_size and each.size is None:
+        if each.engine.is_counted and each.size is None:
             sized[name] = _with_own_size(each, target)
     return sized, notes
 
@@ -331,7 +331,7 @@ def _with_size(placement: Placement, fit: Fit, size: Size, indices: Sequence[int
         unit = memory_unit(placement.engine.runtime)
         size = replace(size, device=math.ceil(size.device / unit) * unit)
         fit = on_virtual_device(fit, size.device)
-    if placement.engine.needs_size and device and fit.estimate.spilled:
+    if placement.engine.is_counted and device and fit.estimate.spilled:
         fit = leaving_the_rest(fit, (device.memory or placement.spec.accelerator_memory) - size.device)
     if placement.is_bound:
         return replace(placement, result=fit, size=size)

@@ -114,7 +114,8 @@ def _grown(placement: Placement, shared: Size | None, target: Target) -> Placeme
         added = added_size(fit, grown)
         device = size.device if spec.memory else size.device + added.device
         size = replace(size, device=device, host=size.host + added.host)
-    notes = [note(SHORTAGE, text)] if (text := shortage(grown, wants_slots=may_add_slots)) else []
+    text = shortage(grown, wants_slots=may_add_slots, has_share=placement.engine.is_counted)
+    notes = [note(SHORTAGE, text)] if text else []
     return replace(placement, result=grown, size=size, lean=placement, notes=(*placement.notes, *notes))
 
 

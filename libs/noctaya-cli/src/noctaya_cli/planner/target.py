@@ -20,6 +20,7 @@ from noctaya_cli.fit.size import Capacity, Demand
 from noctaya_cli.manifests.runtimes import runtime_manifest
 from noctaya_cli.models.engines import PROGRAMS
 from noctaya_cli.nodes.offers import Pool
+from noctaya_cli.nodes.shared_card import is_counted
 from noctaya_cli.nodes.storage import Growth
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.text.notes import Note
@@ -124,9 +125,9 @@ class Engine:
         return self.method in {SharingMethod.HAMI, SharingMethod.VOLCANO}
 
     @property
-    def needs_size(self) -> bool:
+    def is_counted(self) -> bool:
         """Whether each of its Pods must request a part of a shared card, even one that is alone there."""
-        return self.method is SharingMethod.EXTENDED_RESOURCE
+        return is_counted(self.runtime)
 
     @property
     def is_rented(self) -> bool:

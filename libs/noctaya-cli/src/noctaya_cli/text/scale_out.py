@@ -4,5 +4,6 @@ from typing import Final
 
 WITHOUT_METRIC: Final = (
     "Only scaling by load needs KEDA's metrics server; `noctaya doctor` checks it. "
-    "To do without, set `spec.scaling.max` (`maxReplicas`) to 1, or to the same number as the minimum."
+    "To do without that server, set `spec.scaling.max` (`maxReplicas`) to 1, "
+    "or to the same number as the minimum."
 )

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from noctaya_api import names
 from noctaya_api.conditions import (
     FallbackReason,
     KeepReason,
@@ -20,9 +21,8 @@ from noctaya_api.conditions import (
     StepReason,
     WaitCause,
 )
-from noctaya_core.cluster import cards
 
-from noctaya_cli.text.scale_out import WITHOUT_METRIC
+from noctaya_cli.text import scale_out
 
 
 class CommandReason(StrEnum):
@@ -96,7 +96,7 @@ REMEDIES: Final[dict[str, Remedy]] = {
     ),
     Reason.HPA_NOT_READY: Remedy(
         "KEDA's HorizontalPodAutoscaler can't scale by load. The model still wakes and sleeps.",
-        f"The message has the autoscaler's error. {WITHOUT_METRIC}",
+        f"The message has the autoscaler's error. {scale_out.WITHOUT_METRIC}",
     ),
     Reason.FALLBACK_METRIC: Remedy(
         "The autoscaler uses a metric other than the service's demand.",
@@ -307,8 +307,8 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "Repair the device plugin or the driver on that node. `noctaya doctor` names such nodes.",
     ),
     WaitCause.GPU_MEMORY_UNDECLARED: Remedy(
-        f"The runtime shares a card by the node's resource `{cards.GPU_MEMORY}`, which is missing, 0, "
-        "or a number without a unit.",
+        f"The runtime shares a card by the node's resource `{names.RESOURCE_GPU_MEMORY}`, which is "
+        "missing, 0, or a number without a unit.",
         "Run the command in the message, with the size that models may use of the card, such as 20Gi.",
     ),
     WaitCause.REJECTED_BY_KUBELET: Remedy(
@@ -493,7 +493,7 @@ _TIED_TO_CACHE: Final = Remedy(
 _ABOVE_DECLARED_MEMORY: Final = Remedy(
     "The model asks for more of the shared card than its node gives to models, so waiting doesn't help.",
     "Lower `spec.resources.fraction.memory` and the model's context, or raise the node's "
-    f"`{cards.GPU_MEMORY}`.",
+    f"`{names.RESOURCE_GPU_MEMORY}`.",
 )
 _HELD_BY_VOLCANO: Final = Remedy(
     "Volcano has found no room for the Pod, in its queue or on the nodes.",
@@ -508,7 +508,7 @@ def remedy(
     """Advice on a reason, which its message may narrow down; None when nothing has to be done."""
     if reason == WaitCause.UNSCHEDULABLE and "pod group is not ready" in message:
         return _HELD_BY_VOLCANO
-    if reason == WaitCause.TOO_LARGE and cards.GPU_MEMORY in message:
+    if reason == WaitCause.TOO_LARGE and names.RESOURCE_GPU_MEMORY in message:
         return _ABOVE_DECLARED_MEMORY
     if is_tied_to_cache and reason not in {WaitCause.DEVICE_PLUGIN_DOWN, WaitCause.TOO_LARGE}:
         return _TIED_TO_CACHE

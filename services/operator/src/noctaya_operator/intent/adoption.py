@@ -17,10 +17,10 @@ from urllib.parse import urlsplit
 from noctaya_api import names
 from noctaya_api.quantity import canonical_quantity
 from noctaya_api.v1alpha1.inference_runtime import Health
-from noctaya_core.engine._environment import bytecode_directory
 from noctaya_core.engine.drain import MARGIN, TIMEOUT_FLAG
 from noctaya_core.engine.families import FAMILIES, NAME_FLAG, REVISION_FLAG
 from noctaya_core.engine.ipv6 import ANY_IPV6, with_ipv6_host
+from noctaya_core.engine.plan import bytecode_directory
 from noctaya_core.pod_template.merge import container_of
 
 from noctaya_operator.cluster.drift import pod_hash, stored_pod_hash, template_sources
