@@ -205,3 +205,16 @@ def test_a_new_model_does_not_inherit_an_image_without_code_for_its_gpu(api: Sto
 def test_memory_that_the_firmware_may_have_set_aside_counts_in_full(api: Store, chat: Deploy) -> None:
     offer(api, {"amd.com/gpu": "1"}, {"amd.com/gpu.vram": "16G", "amd.com/gpu.device-id": "1586"}, ram="15Gi")
     assert "may not fit" not in chat("--context-length=16k").output
+
+
+def test_two_shares_that_were_asked_for_stay_in_the_nodes_ram(api: Store, chat: Deploy) -> None:
+    offer(api, INTEL)
+    chat("--accelerators=2", "--accelerator-memory=12Gi", "--context-length=8k")
+    chat("--keep", "--context-length=40000")
+    assert has_ram_for_the_card(api)
+
+
+def test_a_model_that_fills_a_small_node_leaves_a_little_to_others(api: Store, chat: Deploy) -> None:
+    offer(api, INTEL, ram="14Gi")
+    chat("--accelerator-memory=14Gi")
+    assert 13 * GIB < parse_quantity(specs(api)["chat"]["resources"]["memory"]) < 14 * GIB

@@ -134,7 +134,7 @@ def test_autopilot_keeps_the_cores() -> None:
     [
         (EMBEDDER, "120Gi", 2048, "4Gi"),
         (gguf(40 * GIB), "120Gi", 32_768, "50Gi"),  # the weights, the KV cache and one conversation
-        (gguf(6 * GIB), "7900Mi", 4096, "7Gi"),
+        (gguf(6 * GIB), "7900Mi", 4096, "7505Mi"),
     ],
 )
 def test_an_integrated_gpu_takes_its_memory_from_the_request(

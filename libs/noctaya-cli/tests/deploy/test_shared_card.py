@@ -233,6 +233,7 @@ def test_the_declaration_is_about_the_card_beside_an_integrated_gpu(api: Store, 
 def test_a_renamed_resource_is_counted_too(api: Store, deploy: Deploy) -> None:
     offered = sliced(api)["status"]["allocatable"]
     offered["nvidia.com/gpu.shared"] = offered.pop("nvidia.com/gpu")
+    offered["nvidia.com/gpu"] = "0"  # as a kubelet keeps the former name
     assert deploy(uri="hf://org/large").exit_code == 0
     assert method_of(api, "large") == "ExtendedResource"
 
@@ -285,6 +286,9 @@ def test_smaller_requests_alone_restart_no_engine(api: Store, deploy: Deploy, ap
         deploy(uri="hf://org/small")
     apply("models: {small: hf://org/small}")
     assert specs(api)["small"]["resources"]["cpu"] == "4"
+    api.collections[NODES][0]["status"]["allocatable"]["cpu"] = "2"
+    apply("models: {small: {source: hf://org/small, acceleratorMemory: 23028Mi}}")
+    assert specs(api)["small"]["resources"]["cpu"] == "500m"
 
 
 def test_a_declaration_counts_before_the_kubelet_has_copied_it(api: Store, deploy: Deploy) -> None:

@@ -107,11 +107,6 @@ def compile_directory(runtime: InferenceRuntime) -> str:
     return f"{names.COMPILE_CACHE_DIR}/{runtime.name}-{key}"
 
 
-def bytecode_directory(runtime: InferenceRuntime) -> str:
-    """Where Python's bytecode is kept."""
-    return f"{compile_directory(runtime)}/python"
-
-
 def _endpoint_env(source: ModelSource) -> dict[str, str]:
     if not source.endpoint or not source.is_hub:
         return {}

@@ -16,7 +16,6 @@ from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_core.engine._adapter_flags import adapter_launch, adapter_support
 from noctaya_core.engine._command_line import container_commands, engine_line, with_arguments
 from noctaya_core.engine._environment import (
-    bytecode_directory,
     compile_directory,
     family_env,
     generic_env,
@@ -371,3 +370,8 @@ def _own_env(runtime: InferenceRuntime, context: TemplateContext) -> dict[str, E
 def _entries(own: Mapping[str, EnvEntry], defaults: Mapping[str, str]) -> tuple[EnvEntry, ...]:
     added = ({"name": name, "value": value} for name, value in defaults.items() if name not in own)
     return (*own.values(), *added)
+
+
+def bytecode_directory(runtime: InferenceRuntime) -> str:
+    """Where Python's bytecode is kept."""
+    return f"{compile_directory(runtime)}/python"

@@ -63,6 +63,16 @@ def declaration_problem(pool: Pool) -> Fault | None:
     return Fault(what, f"set it again with `{declaring_command(pool.name)}`")
 
 
+def missing_card(pool: Pool) -> Fault | None:
+    """Say which resource a node lacks, if its declaration is about a card that it doesn't offer now."""
+    if pool.gpu_memory is None or not pool.withdrawn or declared_card(pool):
+        return None
+    return Fault(
+        f"node {pool.name} offers no {pool.withdrawn[0]} now",
+        "see its device plugin, or remove that resource from the node's status if the card is gone",
+    )
+
+
 def declare_command(pool: Pool, card: Accelerator | None, memory: int = 0) -> str:
     """Write the command that gives the models most of a card. `memory` stands in for a missing label."""
     whole = (card.memory if card else 0) or memory

@@ -12,7 +12,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.cluster.cards import GPU_MEMORY
 
 from noctaya_cli.nodes.offers import Pool, amount_of, is_intel_gpu, vendor_of
-from noctaya_cli.nodes.shared_card import is_declared
+from noctaya_cli.nodes.shared_card import is_declared, missing_card
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Object, StoredModel, Target, value_at
 from noctaya_cli.text.notes import Note, note, warning
@@ -39,13 +39,14 @@ def with_render_node(pool: Pool, resource: str) -> Pool:
 
 
 def with_proven_cards(target: Target, spec: ModelSpec, stored: StoredModel | None) -> Target:
-    """Take a service's render nodes for cards if it has several, or runs with less RAM than its weights."""
+    """Take a service's render nodes for cards if it got several unasked, or less RAM than its weights."""
     engine = target.engine(value_at(stored.service, "spec.runtime.name", "")) if stored else None
     if not (stored and engine and spec.contents and is_render_node(engine)) or engine.is_counted:
         return target
     resources = value_at(stored.service, "spec.resources", Object())
     has_little_ram = amount_of(resources.get("memory")) < spec.contents.listing.size
-    if stored.has_new_source or not (resources.get("accelerators", 1) > 1 or has_little_ram):
+    got_several = resources.get("accelerators", 1) > 1 and not spec.accelerators
+    if stored.has_new_source or not (got_several or has_little_ram):
         return target
 
     def with_cards(pool: Pool) -> Pool:
@@ -101,10 +102,8 @@ def unused_gpu_notes(spec: ModelSpec, target: Target, *, is_new: bool) -> Iterat
         for resource in filter(vendor_of, pool.accelerators)
         if is_intel_gpu(resource) or is_declared(pool, resource)
     )
-    if down := next((pool for pool in nodes if pool.withdrawn and pool.gpu_memory is not None), None):
-        yield warning(
-            "unused-gpu", f"node {down.name} offers no {down.withdrawn[0]} now; see its device plugin"
-        )
+    if fault := next(filter(None, map(missing_card, nodes)), None):
+        yield warning("unused-gpu", str(fault))
     elif found := next(unused, None):
         pool, resource = found
         options = [] if is_new else ["--accelerators 1"]

@@ -26,7 +26,7 @@ from noctaya_cli.manifests.runtimes import STALL_TIMEOUT
 from noctaya_cli.manifests.templates import in_weights, literal
 from noctaya_cli.models.on_disk.ollama_store import SCHEME
 from noctaya_cli.nodes.autoscaling import NODE_MINUTES
-from noctaya_cli.nodes.offers import amount_of
+from noctaya_cli.nodes.offers import Pool, amount_of
 from noctaya_cli.planner.arguments import flags_of
 from noctaya_cli.planner.cache_copies import copy_fields
 from noctaya_cli.planner.description import describe_placement
@@ -219,7 +219,7 @@ def with_former_engine(manifest: Object, placement: Placement, stored: StoredMod
     """
     if stored is None:
         return manifest
-    if placement.count and _only_requests_less(manifest, stored):
+    if placement.count and _only_requests_less(manifest, stored, placement.pool):
         return manifest | {"spec": manifest["spec"] | {"resources": stored.written["spec"]["resources"]}}
     if not (stored.has_same_engine and as_stored(placement, stored.service).size == placement.size):
         return manifest
@@ -245,15 +245,17 @@ def with_former_engine(manifest: Object, placement: Placement, stored: StoredMod
     return manifest | {"metadata": metadata, "spec": fields}
 
 
-def _only_requests_less(manifest: Object, stored: StoredModel) -> bool:
-    """Tell whether a plan gives the engine the same command line and devices, and no more CPU or RAM."""
+def _only_requests_less(manifest: Object, stored: StoredModel, pool: Pool) -> bool:
+    """Tell whether a plan differs from a Pod that its node can hold only by requesting less."""
     new, old = (value_at(each, "spec", Object()) for each in (manifest, stored.written))
     if stored.has_new_source or new["runtime"] != old.get("runtime"):
         return False
     planned, present = new["resources"], old.get("resources", {})
     has_same_devices = all(planned.get(name) == present.get(name) for name in ("accelerators", "fraction"))
     is_enough = all(amount_of(planned[name]) <= amount_of(present.get(name)) for name in ("cpu", "memory"))
-    return has_same_devices and is_enough
+    has_cores = not 0 < pool.cpu < amount_of(present.get("cpu"))
+    has_ram = not 0 < pool.memory < amount_of(present.get("memory"))
+    return has_same_devices and is_enough and has_cores and has_ram
 
 
 def _description(service: Object) -> ModelDescription | None:

@@ -133,9 +133,8 @@ def _memory_for_whole_devices(placement: Placement) -> str:
         on_devices = fit.estimate.main.total if fit.layout.shares_host_memory else 0
         needed = min(_ggml_memory(placement) + on_devices, max(roomy + on_devices, held))
         memory = _within_node(needed, placement)
-    whole = math.ceil(memory / GIB) * GIB
-    gibibytes = _within_node(whole, placement) // GIB
-    return f"{max(1, gibibytes, placement.standby_memory // GIB)}Gi"
+    whole = max(1, math.ceil(memory / GIB)) * GIB
+    return _mebibytes(max(_within_node(whole, placement), placement.standby_memory // GIB * GIB))
 
 
 def _roomy_memory(placement: Placement) -> int:

@@ -12,7 +12,7 @@ from noctaya_core.cluster.cards import GPU_MEMORY
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.nodes.offers import Accelerator, Pool
-from noctaya_cli.nodes.shared_card import declaration_problem, declare_command, is_declared
+from noctaya_cli.nodes.shared_card import declaration_problem, declare_command, is_declared, missing_card
 from noctaya_cli.planner.spec import ModelSpec
 from noctaya_cli.planner.target import Engine, Target
 from noctaya_cli.text.notes import warning
@@ -87,8 +87,8 @@ def _no_card(engine: Engine, target: Target) -> str:
     head = f"the runtime {engine.runtime.name} shares a card by {GPU_MEMORY}"
     selector = engine.runtime.spec.accelerator.node_labels
     nodes = [pool for pool in target.pools if pool.matches(selector)]
-    if down := next((pool for pool in nodes if engine.resource in pool.withdrawn), None):
-        return f"{head}, but node {down.name} offers no {engine.resource} now; see its device plugin"
+    if fault := next(filter(None, map(missing_card, nodes)), None):
+        return f"{head}, but {fault}"
     for pool in nodes:
         if engine.resource in pool.accelerators and pool.gpu_memory is None:
             command = declare_command(pool, pool.accelerators[engine.resource])
