@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_operator.decide.copies import effects
-from noctaya_operator.decide.copies.inventory import Inventory
+from noctaya_operator.judge.copies.inventory import Inventory
 from world.damage import Cache
 from world.kubernetes.containers import Container
 from world.outside import Defect, Outside
@@ -188,7 +188,7 @@ def test_an_engine_that_ignores_adapters_breaks_the_rule_for_names(monkeypatch: 
 
 
 def test_a_careless_operator_breaks_the_rules_for_copies(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("noctaya_operator.decide.copies.steps.PATIENCE", 200)
+    monkeypatch.setattr("noctaya_operator.judge.copies.judgment.PATIENCE", 200)
     monkeypatch.setattr(Inventory, "is_complete", lambda inventory, _: inventory.content is not None)
     monkeypatch.setattr(effects, "_unwanted", lambda inventory: {1}.intersection(inventory.others))
     objects = {"chat": {"cache.prewarm": True, "cache.maxCopies": 2}}

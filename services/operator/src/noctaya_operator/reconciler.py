@@ -25,8 +25,15 @@ from noctaya_operator.apply.admission import Admission
 from noctaya_operator.apply.executor import Executor
 from noctaya_operator.apply.orphans import adopt_for_service
 from noctaya_operator.cluster.conditions import stalls_in, stored_status
-from noctaya_operator.decide.copies.steps import decide_copies
-from noctaya_operator.decide.decision import FOREIGN_RETRY, Changes, Refusal, decide, decide_frontend
+from noctaya_operator.decide.decision import (
+    FOREIGN_RETRY,
+    Changes,
+    ClaimChange,
+    Decision,
+    Refusal,
+    decide,
+    decide_frontend,
+)
 from noctaya_operator.decide.standby import turning_on
 from noctaya_operator.decide.writes import new_jobs
 from noctaya_operator.facts.facts import Facts
@@ -100,28 +107,24 @@ class ServiceReconciler:
             # All reads from nodes, Events, logs and gateways happen here.
             facts = await self.observer.facts(watched, intent, self._turn_orders(watched))
 
-            # A Pod that gets no node at its cache may get one at a copy, with which the next pass plans.
-            copies = decide_copies(facts)
-            if copies.changes_claim:
-                await self.executor.write(Changes(dry_runs=(), writes=copies.writes, held=None))
-                return Result(requeue_after=0)
-
             # Failures are recognised here, and each gets its sentence in the file that recognises it:
             #   the state of a container, a Pod or a claim    cluster/symptoms.py
             #   a line in the log of an engine that crashed   noctaya_core/engine/errors.py
             #   a replica that runs, but doesn't serve        judge/outage.py
             #   a replica that fails a probe after errors     judge/examination.py
             #   a new revision that is too slow or silent     judge/start.py
+            #   a copy of the cache that is not made          judge/copies/filling.py
             # judge/diagnosis.py blames a failed start on the weights, the kernels or the node.
             judgment = judge(facts)
 
             # Remedies are chosen here:
             #   a repair of what is blamed                    decide/repair/steps.py
             #   a new Pod for one in `judgment.broken`        decide/repair/broken.py
+            #   another copy of the cache                     decide/copies/steps.py
             #   a rollback                                    decide/update/evidence.py
             #   a start or a stop by KEDA                     decide/precedence.py
             may_begin_trial = self.trials.may_begin(facts)
-            decision = decide(facts, judgment, copies, may_begin_trial=may_begin_trial)
+            decision = decide(facts, judgment, may_begin_trial=may_begin_trial)
             held = decision.held
             self.observer.census.expect(new_jobs(decision.writes), facts.now)
             await self.executor.write(decision)
@@ -130,9 +133,11 @@ class ServiceReconciler:
             # and of that second decision only the report counts, on which the next pass acts.
             denied, ask_again = await self._ask_admission(facts, decision)
             if denied is not None:
-                decision = decide(facts, judge(facts, denied), copies, may_begin_trial=may_begin_trial)
+                decision = decide(facts, judge(facts, denied), may_begin_trial=may_begin_trial)
             if isinstance(decision, Refusal):
                 raise decision.error
+            if isinstance(decision, ClaimChange):
+                return Result(requeue_after=0)  # the next pass plans with the other claim, and reports
 
             # The list in report/status.py picks the sentence for each condition, and the lists in
             # report/notices.py pick what waiting clients hear.
@@ -177,7 +182,7 @@ class ServiceReconciler:
         return self.stops.orders(watched, self.referee(key_of(watched.service)))
 
     async def _ask_admission(self, facts: Facts, decision: Changes) -> tuple[PodRefusal | None, float | None]:
-        return (None, None) if isinstance(decision, Refusal) else await self.admission.of_service(facts)
+        return await self.admission.of_service(facts) if isinstance(decision, Decision) else (None, None)
 
     def _result(self, report: PassReport, ask_again: float | None = None) -> Result:
         """End a pass. A status that the API server has refused must not make the next pass spin."""

@@ -8,7 +8,6 @@ is no reason to refuse: the object itself is looked at and adopted if it is what
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 
 from noctaya_api import names
 from noctaya_api.quantity import parse_quantity
@@ -18,7 +17,7 @@ from noctaya_operator.intent.common_metadata import metadata_changes
 from noctaya_operator.kube.objects import Object, annotations_of, deleting
 from noctaya_operator.kube.resources import JOBS, PVCS, SECRETS
 from noctaya_operator.ownership import check_ownership, control_patch, merge_patch
-from noctaya_operator.plan.cache import size_of
+from noctaya_operator.plan.cache import claim_conflicts, size_of
 from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.error import BeingRecreated, PlanError
 from noctaya_operator.plan.hashes import DATA_PREFIX
@@ -101,34 +100,6 @@ def _check_claim(plan: ServicePlan, rendered: Rendered, live: Object, *, growing
     if parse_quantity(size) <= parse_quantity(size_of(live)):
         return {}
     return {"resources": {"requests": {"storage": size}}}
-
-
-def claim_conflicts(
-    claim: Object, live: Object, *, growing: frozenset[str], larger: bool = False
-) -> Iterator[str]:
-    """The differences from a rendered claim that an existing one can't follow. `larger` accepts more room."""
-    if annotations_of(live).get(_HASH) == annotations_of(claim)[_HASH]:
-        return
-    desired, spec = claim["spec"], live.get("spec") or {}
-    modes, has_modes = desired["accessModes"], spec.get("accessModes") or []
-    if set(modes) != set(has_modes):
-        yield f"access mode is {'/'.join(has_modes) or 'none'}, wanted is {'/'.join(modes)}"
-    # Without a class the cluster's default class was filled in, whichever that was then.
-    wanted, has = desired.get("storageClassName"), spec.get("storageClassName")
-    if wanted is not None and wanted != has:
-        yield f"storage class is {has or 'none'}, wanted is {wanted}"
-    size = desired["resources"]["requests"]["storage"]
-    has_size = size_of(live)
-    if parse_quantity(size) == parse_quantity(has_size):
-        return
-    difference = f"size is {has_size}, wanted is {size}"
-    if parse_quantity(size) < parse_quantity(has_size):
-        if not larger:
-            yield f"{difference}, and a claim can't shrink"
-    elif has not in growing:
-        yield f"{difference}, and its storage class {has or 'none'} does not allow expansion"
-    elif (live.get("status") or {}).get("phase") != "Bound":
-        yield f"{difference}, and it can't grow before it is bound to a volume"
 
 
 def _brings(plan: ServicePlan, job: Object) -> bool:

@@ -17,7 +17,7 @@ from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.cluster.symptoms import BackendState
 from noctaya_operator.decide.adapters.steps import decide_adapters
-from noctaya_operator.decide.copies.steps import NO_COPIES, CopyStep
+from noctaya_operator.decide.copies.steps import decide_copies
 from noctaya_operator.decide.download_site import download_site
 from noctaya_operator.decide.image_pull import image_pull
 from noctaya_operator.decide.objects import frontend_writes, object_writes, render_orders
@@ -97,6 +97,11 @@ class Refusal(Changes):
 
 
 @dataclass(frozen=True, kw_only=True)
+class ClaimChange(Changes):
+    """Another copy of the cache is mounted. Nothing else is decided, since the plan has the former claim."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Decision(Changes):
     """All that a pass has decided."""
 
@@ -106,9 +111,14 @@ class Decision(Changes):
 
 
 def decide(
-    facts: Facts, judgment: Judgment, copies: CopyStep = NO_COPIES, *, may_begin_trial: bool = False
-) -> Decision | Refusal:
+    facts: Facts, judgment: Judgment, *, may_begin_trial: bool = False
+) -> Decision | Refusal | ClaimChange:
     """Decide one pass."""
+    # A Pod that gets no node at its cache may get one at a copy.
+    copies = decide_copies(judgment.copies)
+    if copies.changes_claim:
+        return ClaimChange(dry_runs=(), writes=copies.writes, held=None)
+
     held = None
     writes: list[Write] = []
     dry_runs: list[Rendered] = []
@@ -117,7 +127,7 @@ def decide(
         writes += copies.writes
 
         # A failed start or a broken replica gets a repair, which may ask for new weights or for another node.
-        repair = next_repair(facts, judgment, awaits_copy=copies.holds_requests)
+        repair = next_repair(facts, judgment)
         writes += remember_repair(facts, repair)
         plan = plan_in_repair(_placed_plan(facts), repair)
 

@@ -16,6 +16,7 @@ from noctaya_core.cluster.autopilot import is_autopilot_node
 from noctaya_core.cluster.pool_labels import GROUP_LABELS
 
 from noctaya_operator.facts.engine_nodes import (
+    MAX_NODES,
     engine_devices,
     engine_needs,
     engine_resources,
@@ -34,8 +35,6 @@ from noctaya_operator.render.prewarm import INSTANCE_TYPE, PREFERENCE_WEIGHTS, j
 from noctaya_operator.room.placement import can_run, is_discouraged
 from noctaya_operator.room.shares import cards_of
 
-MAX_NODES: Final = 100
-"""Nodes that a Job names. Each one is a term of its affinity."""
 _NODE_POOL: Final = "karpenter.sh/nodepool"
 
 

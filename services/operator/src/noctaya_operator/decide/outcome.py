@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from noctaya_api.conditions import ObservationReason, Phase, StepReason
+from noctaya_api.conditions import Phase, StepReason
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, FailedStart, PrewarmStatus
 from noctaya_core.standby.plan import memory_note
 
 from noctaya_operator.cluster.conditions import Verdict, open_failure, records_of
 from noctaya_operator.cluster.drift import owned_fields
-from noctaya_operator.cluster.symptoms import BackendState, Finding, finding
-from noctaya_operator.decide.copies.steps import NO_COPIES, CopyStep
+from noctaya_operator.cluster.symptoms import BackendState, Finding
+from noctaya_operator.decide.copies.steps import CopyStep
 from noctaya_operator.decide.orders import Orders
 from noctaya_operator.decide.repair.effects import repair_progress, unrepaired
 from noctaya_operator.decide.rollout import Rollout
@@ -36,7 +36,6 @@ from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 
-AWAITS_COPY = "the model gets no accelerator where its weights are, and will start at a copy of them"
 _STANDBY_WAITS = "standby is not on yet: the engine changes when every gateway Pod has the new settings"
 
 
@@ -61,7 +60,7 @@ class Outcome:
     prewarm: PrewarmStatus | None = None
     retry_after: float | None = None
     """Seconds until a failed download is tried again."""
-    copies: CopyStep = NO_COPIES
+    copies: CopyStep = field(default_factory=CopyStep)
     notes: Sequence[str] = ()
     failed_start: FailedStart | None = None
     activations: Sequence[ActivationRecord] = ()
@@ -92,8 +91,6 @@ def outcome_of(
     repair = orders.repair
     progress = repair_progress(facts, judgment, repair)
     found = progress or unrepaired(judgment, repair)
-    if copies.holds_requests:
-        found = finding(ObservationReason.SCHEDULING_DELAYED, AWAITS_COPY)
     is_repaired = progress is not None and isinstance(judgment.verdict, Failed)
 
     remaining_job = None if weights.replaced else facts.job
@@ -108,7 +105,7 @@ def outcome_of(
         prewarm = prewarm.model_copy(update={"retry": True})
 
     refusal = judgment.refusal
-    failed = failed_start(facts, judgment, found, held=orders.held or copies.holds_requests)
+    failed = failed_start(facts, judgment, found, held=orders.held or judgment.copies.is_awaited)
     scaled_object = _scaled_object_after(writes, facts)
     notes = (
         *orders.plan.notes,

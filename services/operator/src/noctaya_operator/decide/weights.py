@@ -21,25 +21,25 @@ from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.cluster.drift import pod_hash, pulls_hash, stored_pod_hash, template_sources
 from noctaya_operator.cluster.symptoms import BackendState, pod_symptom
-from noctaya_operator.decide.create_once import claim_conflicts, job_conflict
+from noctaya_operator.decide.create_once import job_conflict
 from noctaya_operator.decide.writes import Verb, Write
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.consent import REPLACED, claim_hash, job_hash, replaced_hashes, stored_hash
 from noctaya_operator.intent.repair import is_downloading
 from noctaya_operator.judge.prewarm import prewarm_status
+from noctaya_operator.judge.weights import claim_lost_at
 from noctaya_operator.kube.objects import (
     Object,
     annotations_of,
     created_at,
-    deleted_at,
     deleting,
     time_of,
     uid_of,
 )
 from noctaya_operator.kube.pods import node_of, template_of
 from noctaya_operator.object_names import ObjectRef
+from noctaya_operator.plan.cache import claim_conflicts
 from noctaya_operator.plan.chosen_files import LEFT_OUT, kept_by, lacks_files
-from noctaya_operator.plan.copy_record import CopyRecord, mount_of
 from noctaya_operator.plan.download import (
     REVISION_GONE,
     JobState,
@@ -213,15 +213,6 @@ def owner_delay(facts: Facts) -> float | None:
         return None
     left = OWNER_DELAY - (facts.now - lost).total_seconds()
     return left if left > 0 else None
-
-
-def claim_lost_at(claim: Object | None, job: Object | None, copies: CopyRecord | None) -> datetime | None:
-    """Find when the claim that a Job has filled was deleted or replaced; None if it is still there."""
-    done = completion_time(job)
-    if claim is None or done is None or only_resolves(job or {}):
-        return None
-    made = created_at(claim, done)
-    return made if made > done and not mount_of(copies, claim) else deleted_at(claim)
 
 
 def _state(plan: ServicePlan, job: Object | None) -> State:

@@ -23,6 +23,8 @@ from noctaya_operator.room.pods import amounts_of
 from noctaya_operator.room.shares import gpus_of, most_for_one_pod
 from noctaya_operator.watched import pods_of
 
+MAX_NODES: Final = 100
+"""Nodes that a Job names. Each one is a term of its affinity."""
 _HOSTNAME: Final = "kubernetes.io/hostname"
 _PLACEMENT: Final = frozenset({"nodeSelector", "nodeName", "affinity"})
 _TRANSFERS: Final = (names.CONTAINER_PREWARM, names.CONTAINER_PULL_OCI_MODEL)

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from typing import Final
 
 from noctaya_api import names
+from noctaya_api.conditions import ObservationReason
 from noctaya_api.v1alpha1.llmservice_status import StandbyStatus
 from noctaya_core.examination import Case
 
-from noctaya_operator.cluster.symptoms import BackendState, Finding, pod_symptom
+from noctaya_operator.cluster.symptoms import BackendState, Finding, finding, pod_symptom
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.judge.admission import PodRefusal
+from noctaya_operator.judge.copies.judgment import AWAITS_COPY, CopyJudgment, judge_copies
 from noctaya_operator.judge.demand import sees_demand
 from noctaya_operator.judge.diagnosis import Diagnosis, diagnose
 from noctaya_operator.judge.examination import BrokenReplica, broken_replicas, examine_replicas
@@ -26,6 +29,8 @@ from noctaya_operator.judge.turns import orders_that_hold
 from noctaya_operator.judge.verdict import StartVerdict
 from noctaya_operator.kube.pods import container_runs
 from noctaya_operator.plan.turns import TurnOrders
+
+_WAITS_FOR_COPY: Final = finding(ObservationReason.SCHEDULING_DELAYED, AWAITS_COPY)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -54,6 +59,7 @@ class Judgment:
     cases: Sequence[Case] = ()
     """The running replicas whose probe has failed."""
     broken: Sequence[BrokenReplica] = ()
+    copies: CopyJudgment = field(default_factory=CopyJudgment)
     lost_nodes: Sequence[LostNode] = ()
     cut_off: bool = False
     """Whether Pods are ready, but no gateway gets an answer from any."""
@@ -74,6 +80,9 @@ def judge(facts: Facts, refusal: PodRefusal | None = None) -> Judgment:
     turns = orders_that_hold(facts)
     verdict = judge_start(facts, pods, stamp=stamp, probe=probe.deciding, turns=turns, forecast=refusal)
 
+    # The cache: what its copies hold, and whether a Pod without a node will start at another one.
+    copies = judge_copies(facts)
+
     # The whole backend: why no replica is ready, or why those that run don't serve.
     unproven = facts.stamped_pods(stamp) if probe.withholds else []
     backend = facts.backend_without([*facts.abandoned, *unproven]) if unproven else facts.backend
@@ -87,7 +96,7 @@ def judge(facts: Facts, refusal: PodRefusal | None = None) -> Judgment:
     outage = diagnose_outage(facts, backend, explained, lost_nodes, cases)
     return Judgment(
         backend=backend,
-        finding=outage.finding,
+        finding=_WAITS_FOR_COPY if copies.is_awaited else outage.finding,
         standby=standby,
         turns=turns,
         demanded=sees_demand(facts) or turns.wait is not None,
@@ -99,6 +108,7 @@ def judge(facts: Facts, refusal: PodRefusal | None = None) -> Judgment:
         downloading=any(download.sound for download in facts.replica_downloads),
         cases=cases,
         broken=broken_replicas(facts, cases),
+        copies=copies,
         lost_nodes=lost_nodes,
         cut_off=outage.cut_off,
         stranded=outage.stranded,

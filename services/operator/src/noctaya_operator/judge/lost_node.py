@@ -7,12 +7,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from noctaya_api.v1alpha1.llmservice_copies import CopyState
-
 from noctaya_operator.facts.facts import Facts
+from noctaya_operator.judge.copies.judgment import judge_copies
 from noctaya_operator.kube.objects import Object, condition_holds, key_of
 from noctaya_operator.kube.pods import devices_of, node_of, template_of
-from noctaya_operator.plan.copy_record import copy_limit
+from noctaya_operator.plan.download import JobState, job_state
 from noctaya_operator.room.placement import can_mount, can_run, tolerated
 
 _TAINTS: Final = frozenset({"node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"})
@@ -75,16 +74,13 @@ def _binding_volumes(facts: Facts) -> Sequence[Object]:
 
 def _can_change_claim(facts: Facts) -> bool:
     """Tell whether the cache has another complete copy, or may get one."""
-    shown = facts.status.cache.copies if facts.status.cache else []
-    if any(each.state is CopyState.COMPLETE and not each.mounted for each in shown):
+    inventory = judge_copies(facts).inventory
+    if inventory is None:
+        return False
+    if inventory.spares:
         return True
-    failure = facts.copies.failure if facts.copies else None
-    is_paused = failure is not None and facts.now < failure.retry_at
-    return (
-        copy_limit(facts.service) > 1
-        and not is_paused
-        and any(each.state is CopyState.COMPLETE for each in shown)
-    )
+    has_weights = job_state(facts.job) is JobState.COMPLETE and not inventory.has_lost_mounted
+    return has_weights and inventory.limit > 1 and not inventory.is_paused
 
 
 def _suits(pod: Object, node: Object, volumes: Sequence[Object]) -> bool:

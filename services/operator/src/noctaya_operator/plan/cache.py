@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -12,13 +13,14 @@ from noctaya_api.quantity import canonical_quantity, parse_quantity
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, annotations_of
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.error import PlanError
 
 DEFAULT_CACHE_SIZE: Final = "50Gi"
 READ_WRITE_ONCE: Final = "ReadWriteOnce"
 READ_WRITE_MANY: Final = "ReadWriteMany"
+_HASH: Final = names.ANNOTATION_CREATE_ONCE_HASH
 _FROM_ALPHA: Final = re.compile(r"[^-]+-[^-]+")
 
 
@@ -152,3 +154,31 @@ def check_shared_claim(live: Object | None, *, ref: ObjectRef, service: str, own
 def size_of(claim: Object) -> Any:
     """Read the size that a claim asks for."""
     return (((claim.get("spec") or {}).get("resources") or {}).get("requests") or {}).get("storage", 0)
+
+
+def claim_conflicts(
+    claim: Object, live: Object, *, growing: frozenset[str], larger: bool = False
+) -> Iterator[str]:
+    """The differences from a rendered claim that an existing one can't follow. `larger` accepts more room."""
+    if annotations_of(live).get(_HASH) == annotations_of(claim)[_HASH]:
+        return
+    desired, spec = claim["spec"], live.get("spec") or {}
+    modes, has_modes = desired["accessModes"], spec.get("accessModes") or []
+    if set(modes) != set(has_modes):
+        yield f"access mode is {'/'.join(has_modes) or 'none'}, wanted is {'/'.join(modes)}"
+    # Without a class the cluster's default class was filled in, whichever that was then.
+    wanted, has = desired.get("storageClassName"), spec.get("storageClassName")
+    if wanted is not None and wanted != has:
+        yield f"storage class is {has or 'none'}, wanted is {wanted}"
+    size = desired["resources"]["requests"]["storage"]
+    has_size = size_of(live)
+    if parse_quantity(size) == parse_quantity(has_size):
+        return
+    difference = f"size is {has_size}, wanted is {size}"
+    if parse_quantity(size) < parse_quantity(has_size):
+        if not larger:
+            yield f"{difference}, and a claim can't shrink"
+    elif has not in growing:
+        yield f"{difference}, and its storage class {has or 'none'} does not allow expansion"
+    elif (live.get("status") or {}).get("phase") != "Bound":
+        yield f"{difference}, and it can't grow before it is bound to a volume"

@@ -5,12 +5,12 @@ from __future__ import annotations
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_copies import CacheCopy, CacheStatus, CopyState
 
-from noctaya_operator.decide.copies.inventory import Inventory
 from noctaya_operator.decide.outcome import Outcome
-from noctaya_operator.decide.weights import claim_lost_at
 from noctaya_operator.facts.copies import known_place
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.stranded import SELECTED_NODE, homes_of, zones_of
+from noctaya_operator.judge.copies.inventory import Inventory
+from noctaya_operator.judge.weights import claim_lost_at
 from noctaya_operator.kube.objects import Object, annotations_of, key_of
 from noctaya_operator.plan.copy_record import FIRST
 from noctaya_operator.plan.download import JobState

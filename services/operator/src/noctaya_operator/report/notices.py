@@ -38,9 +38,10 @@ from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_core.cluster.waits import WAITS, Outlook
 
 from noctaya_operator.cluster.conditions import FAILURE_DELAY, failure_of
-from noctaya_operator.decide.outcome import AWAITS_COPY, Outcome
+from noctaya_operator.decide.outcome import Outcome
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.facts.pod_wait import SENTENCES
+from noctaya_operator.judge.copies.judgment import AWAITS_COPY
 from noctaya_operator.judge.outage import OF_REQUESTS
 from noctaya_operator.judge.prewarm import prewarm_failure, size_text
 from noctaya_operator.judge.standby import residents
@@ -241,7 +242,7 @@ class UpdateHold:
 
 def copy_hold(outcome: Outcome) -> UpdateHold | None:
     """Let requests wait while the weights are copied to where an accelerator is."""
-    if not outcome.copies.holds_requests or outcome.orders.plan.override.asleep:
+    if not outcome.judgment.copies.is_awaited or outcome.orders.plan.override.asleep:
         return None
     return UpdateHold(message=AWAITS_COPY, hides_failures=True, requeue_after=RENEW_SECONDS)
 

@@ -27,12 +27,13 @@ from noctaya_operator.decide.adapters.folders import deletion_time, with_losses,
 from noctaya_operator.decide.adapters.starts import with_starts
 from noctaya_operator.decide.adapters.verdicts import with_verdicts
 from noctaya_operator.decide.download_site import download_site
-from noctaya_operator.decide.weights import Backend, WeightsDecision, claim_lost_at
+from noctaya_operator.decide.weights import Backend, WeightsDecision
 from noctaya_operator.decide.writes import Verb, Write, owned
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.jobs import brings
 from noctaya_operator.judge.adapters import batch_results, job_of, loaded_replicas, start_deadline
 from noctaya_operator.judge.judgment import Judgment
+from noctaya_operator.judge.weights import claim_lost_at
 from noctaya_operator.kube.objects import Object, controlled_by, deleting
 from noctaya_operator.kube.pods import container_status, state_of, template_of
 from noctaya_operator.plan.adapter_record import AdapterRecord, Base, Batch, Presence, Task, launch_id

@@ -9,12 +9,12 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
 
-from noctaya_operator.decide.copies.filling import job_of
-from noctaya_operator.decide.copies.inventory import Inventory, copied_plan
 from noctaya_operator.decide.writes import Verb, Write, create_or_adopt, delete_if_ours, owned
 from noctaya_operator.facts.copies import has_placed_replica
 from noctaya_operator.facts.engine_nodes import engine_resources
 from noctaya_operator.facts.facts import Facts
+from noctaya_operator.judge.copies.filling import job_of
+from noctaya_operator.judge.copies.inventory import Inventory, copied_plan
 from noctaya_operator.kube.objects import deleting, key_of
 from noctaya_operator.kube.pods import active, finished, template_of
 from noctaya_operator.kube.resources import PODS

@@ -21,7 +21,6 @@ from noctaya_core.replacement import replacements_in_a_row
 
 from noctaya_operator.decide.repair import check, words
 from noctaya_operator.decide.repair.broken import next_broken, record_of, step_for
-from noctaya_operator.decide.update.record import downloaded_commit
 from noctaya_operator.decide.weights import is_cache_lost
 from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.facts.facts import Facts
@@ -34,6 +33,7 @@ from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.lost_node import has_other_node
 from noctaya_operator.judge.start import CLUSTER_DELAY
 from noctaya_operator.judge.verdict import Impossible, Waiting
+from noctaya_operator.judge.weights import downloaded_commit
 from noctaya_operator.kube.objects import Object, changed_at, key_of, labels_of, uid_of
 from noctaya_operator.kube.pods import is_ready, node_of
 from noctaya_operator.plan.download import JobState, job_state, last_report
@@ -54,8 +54,8 @@ _DONE_BY_CHECK: Final = {
 """The steps that the check takes itself. It renames damaged weights that the engine will download again."""
 
 
-def next_repair(facts: Facts, judgment: Judgment, *, awaits_copy: bool = False) -> RepairStatus | None:
-    """Advance the stored repair, or begin one. A node stays avoided while the Pod `awaits_copy`."""
+def next_repair(facts: Facts, judgment: Judgment) -> RepairStatus | None:
+    """Advance the stored repair, or begin one. A node stays avoided while the Pod waits for a copy."""
     repair = stored_repair(facts)
     if facts.plan.names.backend_service not in facts.objects:
         return repair  # a step that can't be recorded could be repeated for ever
@@ -65,7 +65,7 @@ def next_repair(facts: Facts, judgment: Judgment, *, awaits_copy: bool = False) 
         return _take(RepairStep.REFILL, _new(facts, repair), facts)
 
     if repair is not None:
-        if not awaits_copy:
+        if not judgment.copies.is_awaited:
             repair = _with_avoided_node(repair, facts, judgment)
         repair = _follow(repair, facts, judgment)
         if repair.state is RepairState.REPAIRING:

@@ -16,6 +16,7 @@ from noctaya_operator.intent.adoption import waits_long
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.probe import Proof
 from noctaya_operator.judge.start import load_seconds, silent_seconds
+from noctaya_operator.judge.weights import downloaded_commit
 from noctaya_operator.kube.objects import condition_of, time_of
 from noctaya_operator.kube.pods import container_status, is_ready, state_of, template_of
 from noctaya_operator.plan.revision import Record, Update, stamp_of
@@ -47,23 +48,6 @@ def remember(facts: Facts, update: Update, judgment: Judgment, plan: ServicePlan
         unanswered=record.unprobed if record.awaits_answer else None,
         inputs=inputs,
     )
-
-
-def downloaded_commit(facts: Facts) -> str:
-    """Name the commit of the planned weights; empty without an update policy, or if no download has told."""
-    plan = facts.plan
-    if facts.update is None or plan.prewarm is None:
-        return ""
-    if plan.prewarm.per_replica:
-        return plan.prewarm.revision
-    model = facts.status.model
-    if model is not None and model.uri == plan.source.uri:
-        return model.revision or ""
-    # The status forgets the commit while other weights are tried.
-    good = facts.update.good
-    if good is None or good.inputs.model.source is None:
-        return ""
-    return good.commit if good.inputs.model.source.uri == plan.source.uri else ""
 
 
 def with_findings(facts: Facts, update: Update, judgment: Judgment, record: Record) -> Record:

@@ -26,13 +26,13 @@ from noctaya_core.update.failure import Failure
 from noctaya_core.update.states import RECHECK, RETRY_PAUSE, Seen
 
 from noctaya_operator.decide.download_site import download_site
-from noctaya_operator.decide.update.record import downloaded_commit
 from noctaya_operator.decide.weights import SPARED, State, reads_planned_weights
 from noctaya_operator.decide.writes import Verb, Write, create_or_adopt, owned
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.consent import job_hash
 from noctaya_operator.intent.jobs import brings
 from noctaya_operator.judge.prewarm import prewarm_status, with_progress
+from noctaya_operator.judge.weights import downloaded_commit
 from noctaya_operator.kube.objects import (
     Object,
     annotations_of,

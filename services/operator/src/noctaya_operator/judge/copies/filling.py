@@ -8,10 +8,10 @@ from typing import Final
 
 from noctaya_api import names
 
-from noctaya_operator.decide.copies.inventory import Inventory
-from noctaya_operator.decide.copies.targets import is_awaited
 from noctaya_operator.facts.copies import has_placed_replica
 from noctaya_operator.facts.facts import Facts
+from noctaya_operator.judge.copies.inventory import Inventory
+from noctaya_operator.judge.copies.targets import is_awaited
 from noctaya_operator.judge.prewarm import prewarm_status
 from noctaya_operator.kube.objects import (
     Object,

@@ -1,4 +1,4 @@
-"""Chooses the claim and the nodes for the next copy."""
+"""Finds the claim and the nodes at which a further copy would help."""
 
 from __future__ import annotations
 
@@ -7,10 +7,9 @@ from collections.abc import Collection, Sequence
 from noctaya_api.conditions import WaitCause
 from noctaya_core.cluster.autopilot import is_autopilot_node
 
-from noctaya_operator.decide.copies.inventory import Inventory
-from noctaya_operator.decide.download_site import MAX_NODES
-from noctaya_operator.facts.engine_nodes import needs_site, suits_engine
+from noctaya_operator.facts.engine_nodes import MAX_NODES, needs_site, suits_engine
 from noctaya_operator.facts.facts import Facts
+from noctaya_operator.judge.copies.inventory import Inventory
 from noctaya_operator.judge.demand import is_wanted
 from noctaya_operator.kube.objects import Object, condition_holds, key_of, labels_of
 from noctaya_operator.plan.copy_record import FIRST, NUMBERS, Fill

@@ -8,16 +8,15 @@ from typing import Any
 
 from noctaya_api.v1alpha1.llmservice_repair import RepairState
 
-from noctaya_operator.decide.create_once import claim_conflicts
-from noctaya_operator.decide.update.record import downloaded_commit
-from noctaya_operator.decide.weights import claim_lost_at
 from noctaya_operator.facts.copies import own_claims
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.stranded import homes_of, why_stranded, zones_of
 from noctaya_operator.intent.jobs import brings
 from noctaya_operator.intent.repair import stored_repair
+from noctaya_operator.judge.weights import claim_lost_at, downloaded_commit
 from noctaya_operator.kube.objects import Object, uid_of
 from noctaya_operator.plan.adapter_record import Presence
+from noctaya_operator.plan.cache import claim_conflicts
 from noctaya_operator.plan.chosen_files import kept_by
 from noctaya_operator.plan.copy_record import FIRST, Copy, CopyRecord, copy_limit
 from noctaya_operator.plan.download import JobState, job_state, last_report
@@ -63,6 +62,12 @@ class Inventory:
         if claim is None or facts.cache.stranded or facts.cache.node_lost:
             return True
         return claim_lost_at(claim, facts.job, facts.copies) is not None
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether a copy has failed, and the next one may not be tried yet."""
+        failure = self.record.failure
+        return failure is not None and self.facts.now < failure.retry_at
 
     def is_complete(self, number: int) -> bool:
         """Tell whether a copy has the weights and the adapters that serve."""
