@@ -1782,6 +1782,10 @@ spec:
                     - message
                     - count
                     type: object
+                  retrySince:
+                    description: Since when a new Pod is being tried, although the repair has failed.
+                    format: date-time
+                    type: string
                   revision:
                     description: Identifies the engine's settings.
                     type: string

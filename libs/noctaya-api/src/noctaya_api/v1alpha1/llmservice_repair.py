@@ -74,6 +74,9 @@ class RepairStatus(KubeModel):
     replaced: ReplacedEngine | None = Field(
         default=None, description="The last running engine that this repair has replaced."
     )
+    retry_since: Timestamp | None = Field(
+        default=None, description="Since when a new Pod is being tried, although the repair has failed."
+    )
     check_error: str | None = Field(default=None, description="Why the last check could not do its work.")
     owner: int | None = Field(
         default=None,

@@ -26,6 +26,7 @@ from noctaya_operator.decide.outcome import Outcome, frontend_outcome, outcome_o
 from noctaya_operator.decide.pull_route import route_pulls
 from noctaya_operator.decide.repair.broken import examination_recheck
 from noctaya_operator.decide.repair.effects import remember_repair, repair_recheck, repair_writes
+from noctaya_operator.decide.repair.retry import retry_recheck
 from noctaya_operator.decide.repair.steps import next_repair
 from noctaya_operator.decide.replacements import next_eviction, pod_replacements
 from noctaya_operator.decide.rollout import decide_rollout, quick_removals, unused_claim_templates
@@ -191,6 +192,7 @@ def decide(
             switch_recheck(facts, orders.plan),
             next_eviction(facts, judgment),
             repair_recheck(facts, repair),
+            retry_recheck(repair, facts, judgment),
             next_slow_load(facts),
             examination_recheck(judgment),
             owner_delay(facts),

@@ -90,7 +90,7 @@ def outcome_of(
     """Work out the outcome of a whole pass."""
     repair = orders.repair
     progress = repair_progress(facts, judgment, repair)
-    found = progress or unrepaired(judgment, repair)
+    found = progress or unrepaired(facts, judgment, repair)
     is_repaired = progress is not None and isinstance(judgment.verdict, Failed)
 
     remaining_job = None if weights.replaced else facts.job

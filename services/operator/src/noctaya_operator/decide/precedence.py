@@ -23,6 +23,7 @@ from noctaya_core.scaling.keep_warm import warm_stay
 
 from noctaya_operator.cluster.crashes import failed_to_start
 from noctaya_operator.decide.orders import Orders
+from noctaya_operator.decide.repair.retry import awaits_old_pods, is_retrying
 from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.kube.objects import Object, changed_at, condition_holds, time_of
 from noctaya_operator.kube.pods import container_status, is_ready, state_of
@@ -77,6 +78,10 @@ def _precedence(
         (plan.override.asleep, _hold_at(0)),
         # It has drained for another workload's turn or for `noctaya stop`, or its capacity is reserved.
         (turns.paused_at is not None, _hold_at(turns.paused_at)),
+        # A repair has failed, and a new Pod is tried. The old one goes first, so that its place is free.
+        (awaits_old_pods(orders.repair, facts), _hold_at(0)),
+        # Requests are refused during that try. Forcing it would look like a request, and lead to the next.
+        (is_retrying(orders.repair), _Order(min_replicas=max(1, usual.min_replicas), force_activation=False)),
         # `Verify` tries a revision without a request. A minimum is no demand, so no cooldown follows.
         (orders.trial.starts, _Order(min_replicas=1)),
         # `scaling.min` or a pin asks for a replica, which KEDA would not start while the scaler is down.

@@ -39,6 +39,7 @@ from noctaya_core.cluster.waits import WAITS, Outlook
 
 from noctaya_operator.cluster.conditions import FAILURE_DELAY, failure_of
 from noctaya_operator.decide.outcome import Outcome
+from noctaya_operator.decide.repair.retry import is_retrying
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.facts.pod_wait import SENTENCES
 from noctaya_operator.judge.copies.judgment import AWAITS_COPY
@@ -159,8 +160,9 @@ def _failures(
         if outcome.judgment.stranded:
             yield found.for_clients, delay
     elif found.hard and found.reason not in OF_REQUESTS:
-        # An engine that runs again may load this time.
-        if outcome.hopeless or not (outcome.backend.trying or outcome.judgment.downloading):
+        # An engine that runs again may load this time. Nobody waits for the retries of a failed repair.
+        may_load = outcome.backend.trying or outcome.judgment.downloading
+        if outcome.hopeless or is_retrying(outcome.orders.repair) or not may_load:
             yield found.for_clients, delay
     elif outcome.held and outcome.job is JobState.FAILED:
         yield prewarm_failure(outcome.prewarm), delay

@@ -89,6 +89,7 @@ class _Worker:
             if "running" in status["state"]:  # the node has restarted
                 self._note_exit(name, Exit(255, reason="Unknown"))
         await self._mount()
+        self._pod.lacks_device = self._pod.node.reinstalls_driver
         await asyncio.sleep(START_SECONDS + self._state.kubelet_delay())
         self._status["podIP"] = self._pod.ip
         for each in spec.get("initContainers", ()):

@@ -55,6 +55,8 @@ class Node:
     """It was upgraded without a reboot, so no container with a GPU starts."""
     lacks_cdi_devices: bool = False
     """Its container runtime doesn't know the GPUs, so no engine's container is created."""
+    reinstalls_driver: bool = False
+    """A Pod that begins meanwhile never gets its device, not even afterwards."""
     has_occupied_gpus: bool = False
     """A process that Kubernetes doesn't know holds their memory."""
     defect: Defect | None = None
@@ -87,6 +89,8 @@ class Pod:
     """The MiB that HAMi has given it, by the GPU's index."""
     has_full_shm: bool = False
     """Whether an engine has left /dev/shm full, which outlasts its container."""
+    lacks_device: bool = False
+    """Whether it began while its node's driver was being reinstalled."""
     may_use_device: bool = True
     """With standby: false while another resident computes there."""
 

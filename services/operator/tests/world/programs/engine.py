@@ -113,6 +113,8 @@ async def _load(container: Container, file: File, defect: Defect | None) -> None
     node = container.pod.node
     if node.has_broken_gpus:
         raise _Damaged(Obstacle.GPU, "RuntimeError: CUDA error: uncorrectable ECC error encountered")
+    if container.pod.lacks_device:
+        raise _Damaged(Obstacle.GPU, "RuntimeError: No CUDA GPUs are available")
     if node.has_occupied_gpus:
         raise _Damaged(Obstacle.GPU, "torch.OutOfMemoryError: CUDA out of memory.")
     if container.pod.has_full_shm:

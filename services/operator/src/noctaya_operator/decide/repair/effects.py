@@ -10,10 +10,12 @@ from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason
 from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus
 
+from noctaya_operator.cluster.conditions import failure_of
 from noctaya_operator.cluster.crashes import creation_failure, engine_started, last_crash
 from noctaya_operator.cluster.symptoms import Finding, finding
 from noctaya_operator.decide.repair import check
 from noctaya_operator.decide.repair.broken import blame_of_broken, remember_answer, removals
+from noctaya_operator.decide.repair.retry import is_retrying
 from noctaya_operator.decide.repair.steps import AVOID_FOR, witnesses
 from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
 from noctaya_operator.facts.facts import Facts
@@ -68,9 +70,11 @@ def repair_progress(facts: Facts, judgment: Judgment, repair: RepairStatus | Non
     return None
 
 
-def unrepaired(judgment: Judgment, repair: RepairStatus | None) -> Finding:
+def unrepaired(facts: Facts, judgment: Judgment, repair: RepairStatus | None) -> Finding:
     """Show a failed start that stays with what was tried, and any other finding as it is."""
     found = judgment.finding
+    if repair is not None and is_retrying(repair):
+        return _before_retry(facts, repair)
     if found.reason not in _OF_A_FAILED_START or (blame := blame_among(judgment.pods)) is None:
         return found
     if repair is not None and repair.state is RepairState.FAILED:
@@ -93,6 +97,14 @@ def repair_recheck(facts: Facts, repair: RepairStatus | None) -> float | None:
     return left if left > 0 else None
 
 
+def _before_retry(facts: Facts, repair: RepairStatus) -> Finding:
+    """Keep showing the failure, since a retry proves nothing until its engine is ready."""
+    shown = failure_of(facts.status)
+    if shown is not None and shown.reason in _OF_A_FAILED_START:
+        return finding(ObservationReason(shown.reason), shown.message)
+    return finding(ObservationReason.CRASH_LOOP_BACK_OFF, repair.message)
+
+
 def _outdated_pods(facts: Facts, judgment: Judgment, repair: RepairStatus | None) -> list[Object]:
     """Select the Pods whose failure is older than its remedy."""
     pods = [
@@ -107,7 +119,8 @@ def _outdated_pods(facts: Facts, judgment: Judgment, repair: RepairStatus | None
 
 def _idly_draining(facts: Facts, repair: RepairStatus | None) -> Iterator[Object]:
     """Yield the terminating Pods that have no engine to drain, and would keep their accelerators."""
-    if repair is None or repair.state not in {RepairState.REPAIRING, RepairState.STARTING}:
+    is_taking_step = repair is not None and repair.state in {RepairState.REPAIRING, RepairState.STARTING}
+    if not (is_taking_step or is_retrying(repair)):
         return
     for pod in facts.engines:
         grace = metadata_of(pod).get("deletionGracePeriodSeconds") or 0

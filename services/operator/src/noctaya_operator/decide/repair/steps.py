@@ -3,7 +3,7 @@
 Repairing    a Job checks the cache, or downloads the weights
 Starting     the step is done, and the next start shows whether it has helped
 Repaired     a replica has turned ready since, so another failed start gets all steps again
-Failed       no step is left
+Failed       no step is left, and `retry.py` tries new Pods while requests come
 Superseded   an edit has changed the engine or its weights
 """
 
@@ -21,6 +21,7 @@ from noctaya_core.replacement import replacements_in_a_row
 
 from noctaya_operator.decide.repair import check, words
 from noctaya_operator.decide.repair.broken import next_broken, record_of, step_for
+from noctaya_operator.decide.repair.retry import with_retry
 from noctaya_operator.decide.weights import is_cache_lost
 from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.facts.facts import Facts
@@ -74,7 +75,7 @@ def next_repair(facts: Facts, judgment: Judgment) -> RepairStatus | None:
     answer = repair if found is None else _answer(found, repair, facts)
     if answer == repair and (replica := next_broken(judgment, repair)):
         return _answer_broken(replica, repair, facts)
-    return answer
+    return answer and with_retry(answer, facts, judgment)
 
 
 def witnesses(facts: Facts, judgment: Judgment, repair: RepairStatus | None) -> list[Diagnosis]:
@@ -341,8 +342,8 @@ def _repaired(repair: RepairStatus, facts: Facts) -> RepairStatus:
 
 
 def _enter(state: RepairState, repair: RepairStatus, message: str, facts: Facts) -> RepairStatus:
-    since = time_text(facts.now)
-    return repair.model_copy(update={"state": state, "message": message, "since": since, "obstacle": None})
+    changes = {"state": state, "message": message, "since": time_text(facts.now)}
+    return repair.model_copy(update=changes | {"obstacle": None, "retry_since": None})
 
 
 def _weights(facts: Facts) -> str:
