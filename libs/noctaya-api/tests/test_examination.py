@@ -16,8 +16,10 @@ ADDRESS = "10.0.0.7:8000"
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 
 
-def report(stage: Stage, *, case: str = "a", symptom: Symptom = Symptom.ERRORS) -> ListedService:
-    suspect = SuspectReplica(address=ADDRESS, id=case, stage=stage, symptom=symptom)
+def report(
+    stage: Stage, *, case: str = "a", symptom: Symptom = Symptom.ERRORS, stuck: bool = False
+) -> ListedService:
+    suspect = SuspectReplica(address=ADDRESS, id=case, stage=stage, symptom=symptom, stuck=stuck)
     return OLDER.model_copy(update={"can_examine": True, "suspects": (suspect,)})
 
 
@@ -25,15 +27,25 @@ OLDER = ListedService(namespace="team", name="chat", state=ServiceState.READY)
 FAILED = report(Stage.FAILED_ALONE)
 
 
-def standings(*reports: ListedService, is_closed: bool = True, has_all: bool = True) -> list[Standing]:
+def standings(
+    *reports: ListedService, is_closed: bool = True, has_all: bool = True, limits_silence: bool = False
+) -> list[Standing]:
     cases = examine(
         reports,
         replicas=[ADDRESS],
         closed={ADDRESS: "a"} if is_closed else {},
-        counting=symptoms_that_count(knows_probe=True, limits_silence=False),
+        counting=symptoms_that_count(knows_probe=True, limits_silence=limits_silence),
         has_all_gateways=has_all,
     )
     return [case.standing for case in cases]
+
+
+def test_a_stuck_replica_is_broken_if_silence_counts_and_no_gateway_waits_for_it() -> None:
+    stuck = report(Stage.CLOSED, symptom=Symptom.SILENCE, stuck=True)
+    assert standings(stuck, FAILED, limits_silence=True) == [Standing.BROKEN]
+    assert standings(stuck, report(Stage.CLOSED), limits_silence=True) == [Standing.CLOSED]
+    assert standings(stuck, has_all=False, limits_silence=True) == [Standing.CLOSED]
+    assert standings(stuck) == [Standing.CLOSED]
 
 
 @pytest.mark.parametrize(

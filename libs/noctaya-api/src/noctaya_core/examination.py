@@ -3,7 +3,8 @@
 1. Clients' errors and waits raise a suspicion at a gateway, which sends a probe beside their requests.
 2. If that probe fails, a notice closes the replica at all gateways.
 3. Each gateway lets its running requests end, and probes again. So the last of them probes alone.
-4. One answer at any gateway opens the replica again. If all probes fail, the replica is replaced.
+   It doesn't wait for them if the engine shows that it is stuck.
+4. One answer at any gateway opens the replica again. If all gateways condemn it, it is replaced.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ class Standing(Enum):
     CLOSED = auto()
     """It gets no new requests, and the status is red."""
     BROKEN = auto()
-    """It has failed alone, and is to be replaced."""
+    """It has failed alone or is stuck, and is to be replaced."""
 
 
 @dataclass(frozen=True)
@@ -109,7 +110,7 @@ def _follow(
     has_all_gateways: bool,
 ) -> Case | None:
     replies = [each for each in evidence if each.id == case_id and each.stage is not Stage.FAILED_BESIDE]
-    failures = [each for each in replies if each.stage is Stage.FAILED_ALONE]
+    failures = [each for each in replies if _condemns(each, counting)]
     if not replies or len(replies) < gateways:
         standing = Standing.ASKED
     elif any(each.stage is Stage.CLEARED for each in replies):
@@ -124,3 +125,9 @@ def _follow(
     if witness is None:
         return Case(case_id, address, standing, None, None)
     return Case(case_id, address, standing, witness.symptom, witness.status)
+
+
+def _condemns(reply: SuspectReplica, counting: Collection[Symptom]) -> bool:
+    if Symptom.SILENCE in counting:
+        return reply.is_condemned
+    return reply.stage is Stage.FAILED_ALONE

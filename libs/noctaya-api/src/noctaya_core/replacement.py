@@ -68,7 +68,7 @@ def describe_case(case: Case, engine: str, *, remedy: str) -> str:
         case Standing.BROKEN:
             outlook = "it gets no requests, and will be replaced"
         case _:
-            outlook = "it gets no new requests, and is replaced if it also fails a test while idle"
+            outlook = "it gets no new requests, and is replaced if it is stuck or fails a test while idle"
     return f"{engine} passes its health checks, but {cause_of(case)}; {outlook}"
 
 

@@ -50,10 +50,14 @@ class Engine:
         self.script = replies(200)
         self.scripts = {}
         self.documents = {"/health": {}}
+        self.pages = {}
+        """Scripts in place of documents."""
         self.probes = []
         self.clients = []
 
     def script_for(self, wire):
+        if script := self.pages.get(wire.path.partition("?")[0]):
+            return script
         if wire.body is None or wire.path == "/api/show":
             return replies(200 if wire.path in self.documents else 404, self.documents.get(wire.path))
         if wire.client == "noctaya-gateway":

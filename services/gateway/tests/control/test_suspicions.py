@@ -2,7 +2,7 @@
 
 import pytest
 from noctaya_gateway.backends.streaks import Streaks
-from noctaya_gateway.backends.suspicions import UNSEEN_SECONDS, Activity, Suspicions
+from noctaya_gateway.backends.suspicions import UNSEEN_SECONDS, Activity, Sign, Suspicions
 
 
 class Trial:
@@ -111,6 +111,36 @@ def test_a_websocket_delays_the_verdict_but_not_for_ever():
     trial.close()
     assert trial.after(UNSEEN_SECONDS - 1, Activity.CONNECTED, 500) == "closed errors"
     assert trial.after(1, Activity.CONNECTED, 500) == "failedAlone errors"
+
+
+def stands_still(trial, seconds, doing):
+    for _ in range(int(seconds)):
+        trial.rules.record_sign("a", Sign.STILL, trial.now)
+        trial.after(1, doing)
+    return trial.rules.suspects()[0].stuck
+
+
+def test_a_websocket_beside_a_request_delays_the_verdict_on_a_stuck_engine():
+    trial = Trial()
+    trial.close()
+    assert not stands_still(trial, UNSEEN_SECONDS - 1, Activity.MIXED)
+    assert stands_still(trial, 1, Activity.MIXED)
+
+
+def test_background_work_delays_the_verdict_on_a_stuck_engine():
+    trial = Trial()
+    trial.rules.note_background("a", trial.now)
+    trial.close()
+    assert not stands_still(trial, UNSEEN_SECONDS - 1, Activity.BUSY)
+    assert stands_still(trial, 1, Activity.BUSY)
+
+
+def test_an_engine_that_saves_is_not_stuck():
+    trial = Trial()
+    trial.close()
+    assert not stands_still(trial, 500, Activity.SAVING)
+    assert not stands_still(trial, 120, Activity.BUSY)
+    assert stands_still(trial, 1, Activity.BUSY)
 
 
 def test_the_time_of_a_save_is_no_silence():

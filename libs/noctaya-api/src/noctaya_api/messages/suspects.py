@@ -41,3 +41,14 @@ class SuspectReplica(BaseModel):
     stage: Stage
     symptom: Symptom | None = Field(default=None, description="of the last probe; absent before its result")
     status: int | None = Field(default=None, description="of the probe that failed; 0 if it broke off")
+    # This is no stage, because an older operator refuses a report with a stage that it doesn't know.
+    stuck: bool = Field(
+        default=False,
+        exclude_if=lambda value: not value,
+        description="whether the closed replica has made no progress for `stallTimeout`",
+    )
+
+    @property
+    def is_condemned(self) -> bool:
+        """Whether this gateway has no reason left to keep the replica."""
+        return self.stuck or self.stage is Stage.FAILED_ALONE

@@ -106,8 +106,9 @@ class Examiner:
                 self._has_answered_probe = True
             if replica.case or stats.suspects:
                 replica.case = self._examine(replica, stats)
-            is_closed = replica.case and replica.case.standing in {Standing.CLOSED, Standing.BROKEN}
-            replica.is_broken = bool(is_closed) and replica.address not in busy
+            standing = replica.case.standing if replica.case else None
+            is_closed_and_idle = standing is Standing.CLOSED and replica.address not in busy
+            replica.is_broken = standing is Standing.BROKEN or is_closed_and_idle
         self._files.close_replicas(to_close([each.case for each in self._replicas.replicas if each.case]))
 
     def _examine(self, replica: Replica, stats: ListedService) -> Case | None:

@@ -2,7 +2,7 @@
 
 Nothing here reads a clock or a socket. Clients only raise a suspicion, and only a notice closes a replica.
 The caller notes how requests end. While there are `cases`, it sends the probes that are `due`, and records
-their results.
+their results. It also records the signs of progress that these replicas show.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import math
 import secrets
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from http import HTTPStatus
 from typing import Final, Generic
@@ -34,6 +34,8 @@ FULL_SECONDS: Final = 300.0
 """Without `stallTimeout`, how long a closed replica without requests may say that it is full."""
 UNSEEN_SECONDS: Final = 900.0
 """How long a verdict waits for work whose end the gateway can't see: a WebSocket or a background response."""
+SLOWER_STEP: Final = 3
+"""A step of inference may take so many times as long as the longest before it, even beyond `stallTimeout`."""
 
 NOT_YET: Final = frozenset((408, 429, 503, 504))
 """The statuses of an engine that still loads or is full, and of a proxy that has given up waiting for it."""
@@ -55,9 +57,46 @@ class Activity(Enum):
     """It saves or restores a conversation, and answers nobody meanwhile."""
     BUSY = auto()
     """It runs a client's request."""
+    MIXED = auto()
+    """It runs a client's request, and has others that may be idle."""
     CONNECTED = auto()
     """It has only requests that may be idle, such as WebSockets."""
     IDLE = auto()
+
+
+class Sign(Enum):
+    """What an engine shows of its work, apart from output."""
+
+    MOVED = auto()
+    STILL = auto()
+    """Nothing has moved, although a step of inference would have shown."""
+    UNKNOWN = auto()
+
+
+@dataclass
+class _Progress:
+    """The signs of one replica since it was suspected."""
+
+    still_since: float = math.inf
+    still_until: float = -math.inf
+    longest_step: float = 0.0
+
+    def note(self, sign: Sign, now: float) -> None:
+        if sign is Sign.STILL:
+            self.still_since = min(self.still_since, now)
+            self.still_until = now
+            return
+        if sign is Sign.MOVED:
+            self.longest_step = max(self.longest_step, now - self.still_since)
+        self.forget_stillness()
+
+    def forget_stillness(self) -> None:
+        self.still_since = math.inf
+        self.still_until = -math.inf
+
+    def has_stopped(self, closed_at: float, stall_timeout: float) -> bool:
+        patience = max(stall_timeout, SLOWER_STEP * self.longest_step)
+        return self.still_until - max(self.still_since, closed_at) >= patience
 
 
 @dataclass(eq=False)
@@ -92,6 +131,9 @@ class _Case(Generic[Replica]):
     is_alone: bool = False
     has_waits: bool = False
     """Whether clients have waited in vain, and not only got errors."""
+    progress: _Progress = field(default_factory=_Progress)
+    is_stuck: bool = False
+    """Whether it is closed, and has made no progress for `stallTimeout`."""
 
     @property
     def is_closed(self) -> bool:
@@ -203,6 +245,8 @@ class Suspicions(Generic[Replica]):
                 self._drop_evidence(replica)
             elif doing is Activity.SAVING:
                 case.unanswered_since += now - case.looked_at
+                case.progress.forget_stillness()
+                case.is_stuck = False
             elif attempt := self._advance(replica, doing, now, stall_timeout):
                 attempts.append(attempt)
             case.looked_at = now
@@ -243,6 +287,11 @@ class Suspicions(Generic[Replica]):
         elif not attempt.is_disturbed or case.tries >= TRIES_BESIDE:
             case.fail(Symptom.ERRORS, status)
 
+    def record_sign(self, replica: Replica, sign: Sign, now: float) -> None:
+        """Take a reading of an engine's progress."""
+        if (case := self.cases.get(replica)) is not None:
+            case.progress.note(sign, now)
+
     def note_answered_probe(self, replica: Replica, now: float) -> None:
         """Note the answer to a probe, which may also be that of an update."""
         history = self._histories[replica]
@@ -269,8 +318,9 @@ class Suspicions(Generic[Replica]):
                     address=str(replica),
                     id=case.id,
                     stage=case.stage,
-                    symptom=case.symptom,
+                    symptom=Symptom.SILENCE if case.is_stuck else case.symptom,
                     status=case.status,
+                    stuck=case.is_stuck,
                 )
         return tuple(entries.values())
 
@@ -326,6 +376,7 @@ class Suspicions(Generic[Replica]):
         case.raised_at = now
         case.due_at = now
         case.is_alone = False
+        case.is_stuck = False
         self.cases[replica] = case
 
     def _advance(
@@ -334,8 +385,13 @@ class Suspicions(Generic[Replica]):
         """Bring a case up to date, and return its next probe if that is due."""
         case = self.cases[replica]
         history = self._histories[replica]
-        unseen_since = case.raised_at if doing is Activity.CONNECTED else -math.inf
-        has_work = doing is Activity.BUSY or now < max(unseen_since, history.background_at) + UNSEEN_SECONDS
+        connected_since = case.raised_at if doing in (Activity.CONNECTED, Activity.MIXED) else -math.inf
+        has_unseen_work = now < max(connected_since, history.background_at) + UNSEEN_SECONDS
+        is_busy = doing in (Activity.BUSY, Activity.MIXED)
+        has_work = is_busy or has_unseen_work
+        may_be_stuck = case.is_closed and stall_timeout > 0 and not has_unseen_work
+        case.is_stuck = may_be_stuck and case.progress.has_stopped(case.raised_at, stall_timeout)
+
         is_alone = case.is_closed and not has_work
         if is_alone and not case.is_alone:
             case.start_over(now)

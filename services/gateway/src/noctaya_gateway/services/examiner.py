@@ -1,11 +1,14 @@
-"""Sends the probes that `backends/suspicions.py` asks for. The prover's timer and notice drive it."""
+"""Sends the probes that `backends/suspicions.py` asks for, and reads whether those engines make progress.
+
+The prover's timer and notice drive it.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from http import HTTPStatus
@@ -19,6 +22,7 @@ from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
 from noctaya_gateway.backends.suspicions import NOT_YET, Activity, Attempt, is_error
 from noctaya_gateway.catalogue.model_list import ModelList
+from noctaya_gateway.engines.progress import signs_of
 from noctaya_gateway.engines.room_reader import Read, source_of
 from noctaya_gateway.prompt_cache.cache import LONG_PROMPT, PromptCache
 from noctaya_gateway.prompt_cache.engine import EngineCache
@@ -52,12 +56,17 @@ class Examiner:
     settings: Callable[[], ServiceSettings]
     is_busy: Callable[[Address], bool]
     """Whether a replica runs a request of any gateway."""
+    running_at: Callable[[Address], int]
+    """How many of this gateway's requests a replica is known to work on."""
     prompt_cache: Callable[[], PromptCache | None]
     send: Callable[[Address, Form, str], Awaitable[int | None]]
     read: Read
+    read_slowly: Read
+    """Reads without a deadline."""
     clock: Callable[[], float]
     supervisor: Supervisor
     _tasks: dict[Attempt[Address], asyncio.Task[None]] = field(default_factory=dict)
+    _watches: dict[Address, asyncio.Task[None]] = field(default_factory=dict)
 
     def follow(self, closed: Mapping[str, str]) -> None:
         """Go on with the field `closed` of a new notice."""
@@ -79,21 +88,40 @@ class Examiner:
         for attempt in list(self._tasks):
             if not suspicions.awaits(attempt):
                 self._tasks.pop(attempt).cancel()
+        self._watch(self._in_question() if stall_timeout else set())
 
     async def close(self) -> None:
         """End all probes."""
-        for task in self._tasks.values():
+        tasks = [*self._tasks.values(), *self._watches.values()]
+        for task in tasks:
             task.cancel()
-        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    def _in_question(self) -> set[Address]:
+        return {each for each in self.balancer.suspicions.cases if self._activity(each) is not Activity.AWAY}
+
+    def _watch(self, addresses: set[Address]) -> None:
+        """Follow the progress of these replicas, and of no others."""
+        for address in self._watches.keys() - addresses:
+            self._watches.pop(address).cancel()
+        for address in addresses - self._watches.keys():
+            self._watches[address] = self.supervisor.start("proof", partial(self._record_signs, address))
+
+    async def _record_signs(self, address: Address) -> None:
+        engine = source_of(self.models, 0).engine
+        async with aclosing(signs_of(engine, partial(self.read_slowly, address))) as signs:
+            async for sign in signs:
+                self.balancer.suspicions.record_sign(address, sign, self.clock())
 
     def _activity(self, address: Address) -> Activity:
         if not self.balancer.is_ready(address) or self.balancer.is_drained(address):
             return Activity.AWAY
         if (cache := self._cache_of(address)) is not None and cache.lock.locked():
             return Activity.SAVING
+        is_connected = self.balancer.in_flight(address) > self.running_at(address)
         if self.is_busy(address):
-            return Activity.BUSY
-        return Activity.CONNECTED if self.balancer.in_flight(address) else Activity.IDLE
+            return Activity.MIXED if is_connected else Activity.BUSY
+        return Activity.CONNECTED if is_connected else Activity.IDLE
 
     def _cache_of(self, address: Address) -> EngineCache | None:
         cache = self.prompt_cache()

@@ -260,9 +260,11 @@ class ReplicaWatch:
             models=self._models,
             settings=lambda: self._settings,
             is_busy=self._room.is_busy,
+            running_at=self._room.running_at,
             prompt_cache=self._prompt_cache,
             send=self._send_form,
             read=self._read_body,
+            read_slowly=self._read_slowly,
             clock=loop.time,
             supervisor=self._supervisor,
         )
@@ -312,6 +314,10 @@ class ReplicaWatch:
     async def _read_body(self, address: Address, path: str) -> bytes:
         with self._permitted(address):
             return await read_body(self._http, address, path, lines=self._key_lines())
+
+    async def _read_slowly(self, address: Address, path: str) -> bytes:
+        with self._permitted(address):
+            return await self.ask(address, path, None)
 
     async def _ask_model(self, address: Address, lines: Sequence[bytes], form: Form, model: str) -> Response:
         media, body = form.content(model)

@@ -8,7 +8,6 @@ from contextlib import suppress
 from noctaya_api import names
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.messages.probe import ProbeNotice
-from noctaya_api.messages.suspects import Stage
 from pydantic import ValidationError
 
 from noctaya_operator.kube.objects import Key, Object, annotations_of, key_of
@@ -45,7 +44,7 @@ def accused_pods(watched: Watched, reports: Sequence[ListedService]) -> dict[Key
     cases: dict[str, str] = {}
     for report in reports:
         cases |= dict.fromkeys(report.replicas_to_replace(watched.now.timestamp()), "")
-        cases |= {each.address: each.id for each in report.suspects if each.stage is Stage.FAILED_ALONE}
+        cases |= {each.address: each.id for each in report.suspects if each.is_condemned}
     return {
         key_of(pod): case_id
         for address, case_id in cases.items()

@@ -28,8 +28,8 @@ class BrokenReplica:
     pod: Object
     reason: ObservationReason
     cause: str
-    is_idle: bool
-    """Whether all gateways have closed it, and have no request there."""
+    needs_drain: bool
+    """Whether it may still finish an answer. One that all gateways have condemned can't."""
 
 
 def examine_replicas(facts: Facts, standby: StandbyStatus | None) -> list[Case]:
@@ -56,7 +56,7 @@ def examine_replicas(facts: Facts, standby: StandbyStatus | None) -> list[Case]:
 def broken_replicas(facts: Facts, cases: Sequence[Case]) -> list[BrokenReplica]:
     """List the replicas to replace. A pass that has not seen a deletion yet finds them in the same order."""
     failed_alone = [
-        BrokenReplica(pod, reason_of(case), cause_of(case), is_idle=True)
+        BrokenReplica(pod, reason_of(case), cause_of(case), needs_drain=False)
         for case in cases
         for pod in facts.engines
         if case.standing is Standing.BROKEN and is_at(pod, case.address)
@@ -94,7 +94,9 @@ def _by_comparison(facts: Facts) -> Iterator[BrokenReplica]:
     overdue = [each for report in reports for each in report.replicas_to_replace(facts.now.timestamp())]
     for pod in sorted(pods, key=key_of):
         if any(is_at(pod, address) for address in overdue):
-            yield BrokenReplica(pod, ObservationReason.REQUESTS_FAILING, FAILED_BY_COMPARISON, is_idle=False)
+            yield BrokenReplica(
+                pod, ObservationReason.REQUESTS_FAILING, FAILED_BY_COMPARISON, needs_drain=True
+            )
 
 
 def _addresses_among(addresses: set[str], pods: Sequence[Object]) -> set[str]:

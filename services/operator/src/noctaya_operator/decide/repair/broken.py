@@ -91,14 +91,14 @@ def record_of(broken: BrokenReplica, last: ReplacedEngine | None, facts: Facts) 
 def removals(judgment: Judgment, repair: RepairStatus | None) -> Iterator[Write]:
     """Yield the deletions of broken replicas.
 
-    A stuck engine may ignore SIGTERM. So one without requests gets no time to drain, even if a sleep or a
-    turn has stopped it.
+    A stuck engine may ignore SIGTERM. So one that can finish no answer gets no time to drain, even if a
+    sleep or a turn has stopped it.
     """
     for each in judgment.broken:
         grace = metadata_of(each.pod).get("deletionGracePeriodSeconds") or 0
         is_due = grace > SHORTEST_GRACE if deleting(each.pod) else _is_recorded(each.pod, repair)
         if is_due:
-            verb = Verb.DELETE_NOW if each.is_idle else Verb.DELETE
+            verb = Verb.DELETE if each.needs_drain else Verb.DELETE_NOW
             yield Write(verb, ObjectRef(PODS, key_of(each.pod)), StepReason.DELETE_FAILING_POD, each.pod)
 
 
