@@ -24,16 +24,30 @@ async def test_the_former_weights_stay_only_if_the_new_ones_do_not_load(source, 
         assert world.names_of(JOBS) == ["chat-prewarm"]
 
 
-@pytest.mark.parametrize("edit", [{"cache": {"replace": False}}, {"updatePolicy": "Rollback"}], ids=str)
+@pytest.mark.parametrize(("source", "stay"), [("hf://org/new", False), ("hf://org/corrupt", True)])
 @simulated
-async def test_the_former_weights_stay_if_their_owner_wants_them_after_all(edit):
+async def test_under_a_later_policy_the_former_weights_stay_until_the_new_ones_have_served(source, stay):
+    async with World() as world:
+        await world.create(cache={"prewarm": True, "replace": True})
+        former = await world.ask()
+        await world.change(model={"source": {"uri": source}})
+        await world.settle(5)
+
+        await world.change(updatePolicy="Rollback")
+        await world.settle(900)
+        assert world.cached() == ({former.source, source} if stay else {source})
+
+
+@pytest.mark.parametrize("policy", ["Replace", "Rollback"])
+@simulated
+async def test_the_former_weights_stay_if_their_owner_wants_them_after_all(policy):
     async with World() as world:
         await world.create(cache={"prewarm": True, "replace": True})
         former = await world.ask()
         await world.change(model={"source": {"uri": "hf://org/new"}})
         await world.settle(5)
 
-        await world.change(**edit)
+        await world.change(cache={"replace": False}, updatePolicy=policy)
         await world.settle(900)
         assert world.cached() == {former.source, "hf://org/new"}
 

@@ -8,6 +8,7 @@ import pytest
 from cluster import NAMESPACE, Cluster
 from noctaya_api import names
 from noctaya_api.v1alpha1.llmservice_status import StandbyState, StandbyStatus
+from noctaya_operator.decide.update.gateways import WAKE_SECONDS
 from noctaya_operator.judge.judgment import judge
 from noctaya_operator.kinds import SCALED_OBJECTS
 from noctaya_operator.kube.objects import Object
@@ -16,7 +17,7 @@ from noctaya_operator.report import notices
 from noctaya_operator.report.notices import update_hold
 from shared import document
 from updates import CRASH, HANGS, Updating, flags, image, served, state
-from world import simulated
+from world import World, simulated
 
 OLD = {"argsOverride": ["--served-model-name=old", "--max-num-seqs=4"]}
 NEW = ("--served-model-name=new", "--max-num-seqs=9")
@@ -68,6 +69,26 @@ async def test_an_own_gateway_stays_and_follows_the_revision_that_answers():
         await image(world, "example.com/engine:2")
         await world.run(1)
         assert believed(world) == (["new"], [])
+        (container,) = gateway(world)["spec"]["containers"]
+        assert {"name": names.ENV_SERVICE_NAME, "value": "new"} in container["env"]
+
+
+@pytest.mark.parametrize("policy", ["Replace", "Rollback"])
+@simulated
+async def test_an_own_gateway_stays_until_new_weights_have_woken_the_model(policy: str):
+    async with World() as world:
+        cache = {"prewarm": True, "replace": True}
+        await world.create(updatePolicy=policy, cache=cache, runtime=OLD | {"name": "engine"})
+        await world.settle(600)
+        before = gateway(world)
+
+        await world.change(model={"source": {"uri": "hf://org/new"}}, runtime={"argsOverride": list(NEW)})
+        await world.settle(10)
+        assert gateway(world) == before
+        assert believed(world) == (["new"], [])
+        assert (await world.ask()).source == "hf://org/new"
+
+        await world.settle(WAKE_SECONDS)
         (container,) = gateway(world)["spec"]["containers"]
         assert {"name": names.ENV_SERVICE_NAME, "value": "new"} in container["env"]
 

@@ -317,6 +317,22 @@ async def test_the_policy_replace_is_the_way_out_of_a_full_cache():
         assert setting(cluster, USUAL, names.ENV_PREWARM_PRUNE) == "true"
 
 
+@pytest.mark.parametrize(
+    ("revision", "cache", "warns"),
+    [
+        ("", {}, True),
+        ("@main", {"strategy": "None"}, True),
+        ("@" + "a" * 40, {}, False),
+        ("", {"prewarm": True}, False),
+    ],
+)
+async def test_the_status_warns_if_the_engine_chooses_the_commit(revision: str, cache: dict, warns: bool):
+    async with Cluster() as cluster:
+        await cluster.idle_service(updatePolicy="Rollback")
+        await cluster.change(model={"source": {"uri": f"hf://org/model{revision}"}}, cache=cache)
+        assert ("newest commit" in cluster.status()["update"].get("limitation", "")) is warns
+
+
 async def test_an_engine_that_fetched_for_itself_answers_during_the_first_prewarming():
     async with Cluster() as cluster:
         await cluster.idle_service(updatePolicy="Rollback")

@@ -1,6 +1,6 @@
 """A file that says which revision of its engine the only service of a gateway has now.
 
-A rollback changes the engine under requests that wait. A new gateway would not have those requests, so this
+An edit or a rollback changes the engine while requests wait. A new gateway would not have them, so this
 one takes the engine's names and settings from the file, in place of those in its environment.
 """
 

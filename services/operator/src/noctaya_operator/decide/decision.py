@@ -33,7 +33,11 @@ from noctaya_operator.decide.rollout import decide_rollout, quick_removals, unus
 from noctaya_operator.decide.source_check import check_source
 from noctaya_operator.decide.standby import is_supervised, switch_recheck
 from noctaya_operator.decide.update.evidence import UpdateStep, next_update, seen_in_pass, seen_in_refusal
-from noctaya_operator.decide.update.gateways import engine_for_gateways, engine_in_variables
+from noctaya_operator.decide.update.gateways import (
+    engine_for_gateways,
+    engine_in_variables,
+    variables_recheck,
+)
 from noctaya_operator.decide.update.staging import decide_staging
 from noctaya_operator.decide.update.trial import decide_trial
 from noctaya_operator.decide.variants import decide_variants
@@ -190,6 +194,7 @@ def decide(
             *(each.requeue_after for each in (judgment.probe, orders.trial, rollout, staging, adapters)),
             silence_ends_in(outcome.scaled_object, facts.now),
             switch_recheck(facts, orders.plan),
+            variables_recheck(facts, orders.plan),
             next_eviction(facts, judgment),
             repair_recheck(facts, repair),
             retry_recheck(repair, facts, judgment),
@@ -257,7 +262,8 @@ def _orders(
     """Complete the choices with what the gateways are to believe of the engine and its variants."""
     engine = engine_for_gateways(facts, supervised=is_supervised(facts, wanted=wants_standby))
     table, variants = decide_variants(facts, engine)
-    plan = replace(plan, engine=engine, initial_engine=engine_in_variables(facts, engine), variants=table)
+    initial = engine_in_variables(facts, engine, held=held)
+    plan = replace(plan, engine=engine, initial_engine=initial, variants=table)
     return Orders(plan=plan, held=held, trial=trial, repair=repair, variants=variants)
 
 

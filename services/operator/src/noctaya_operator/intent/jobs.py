@@ -17,7 +17,7 @@ from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.plan.cache import Consent, size_of
 from noctaya_operator.plan.chosen_files import lacks_files, needs_more_than
 from noctaya_operator.plan.download import JobState, job_state
-from noctaya_operator.plan.prewarm import Way
+from noctaya_operator.plan.prewarm import Way, is_commit
 from noctaya_operator.plan.revision import Update
 from noctaya_operator.plan.service import ServicePlan
 
@@ -50,6 +50,16 @@ def needs_download(wanted: ServicePlan, good: ServicePlan) -> bool:
 
 def limitation_of(plan: ServicePlan) -> str:
     """Say what an update can't do for the weights of this plan; empty if it can do everything."""
+    return "; ".join(filter(None, (_limitation_of_cache(plan), _limitation_of_commit(plan))))
+
+
+def _limitation_of_commit(plan: ServicePlan) -> str:
+    if not plan.engine_downloads or is_commit(plan.source.revision):
+        return ""
+    return "each start takes the newest commit, which can't be rolled back; end uri with @COMMIT"
+
+
+def _limitation_of_cache(plan: ServicePlan) -> str:
     if plan.source.claim:
         return "changed files in the model's PVC can't be rolled back; put new weights under a new path"
     if plan.cache is None or plan.cache.per_replica:

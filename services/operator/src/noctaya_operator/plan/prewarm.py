@@ -149,6 +149,11 @@ def is_per_replica(service: LLMService) -> bool:
     return service.spec.cache.strategy is CacheStrategy.PER_REPLICA
 
 
+def is_commit(revision: str) -> bool:
+    """Tell whether a revision is a commit, and not a branch or a tag that may move."""
+    return _COMMIT.fullmatch(revision) is not None
+
+
 def is_required(service: LLMService, source: ModelSource) -> bool:
     """Whether an engine can't bring its weights itself without a download ahead."""
     cache = service.spec.cache
@@ -197,7 +202,7 @@ def plan_prewarm(
             target = _hub_cache(source, serving)
     required = is_required(service, source) or precedent.repairs
     revision = "" if way is Way.STAGE else precedent.revision
-    if is_per_replica(service) and source.scheme is Scheme.HF and _COMMIT.fullmatch(source.revision):
+    if is_per_replica(service) and source.scheme is Scheme.HF and is_commit(source.revision):
         revision = source.revision
     return Prewarm(
         way=way,

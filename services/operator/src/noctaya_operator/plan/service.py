@@ -110,6 +110,11 @@ class ServicePlan(FrontendPlan):
         return self.prewarm is not None and self.prewarm.per_replica
 
     @property
+    def engine_downloads(self) -> bool:
+        """Whether the engine asks the hub itself, so that only it knows the commit and the files."""
+        return self.source.is_hub and not (self.prewarm and self.prewarm.engine_reads)
+
+    @property
     def download_seconds(self) -> int:
         """The time that the agent gives a download."""
         timeout = self.service.spec.cache.prewarm_timeout
@@ -141,6 +146,11 @@ class ServicePlan(FrontendPlan):
         source = self.service.spec.model.source
         if source is not None and source.files is not None and self.prewarm is None:
             found.append("model.source.files is only used when weights are prewarmed; set cache.prewarm")
+        if self.service.spec.cache.replace and self.cache is not None and self.engine_downloads:
+            found.append(
+                "weights that the engine downloads itself are never deleted, even with cache.replace; "
+                "only those of cache.prewarm are"
+            )
         return (*found, *description_warnings(self.service), *self.placement.notes(self.service))
 
     @property

@@ -100,6 +100,13 @@ def render_engine_file(engine: EngineInterface) -> str:
     return json.dumps(content, ensure_ascii=False, separators=(",", ":"))
 
 
+def has_outdated_variables(plan: FrontendPlan) -> bool:
+    """Tell whether an own gateway starts with another engine than the one that runs."""
+    if plan.initial_engine is None:
+        return False
+    return render_engine_file(plan.initial_engine) != render_engine_file(plan.engine)
+
+
 def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, list[Mounted]]:
     """The gateway's variables and files."""
     endpoint, scaling, refs, engine = plan.endpoint, plan.scaling, plan.names, plan.engine

@@ -60,7 +60,7 @@ from noctaya_operator.kube.pods import address_of, finished, ip_of
 from noctaya_operator.plan.download import JobState
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.render.document import render_failure
-from noctaya_operator.render.gateway import render_engine_file
+from noctaya_operator.render.gateway import has_outdated_variables, render_engine_file
 from noctaya_operator.report.deletion_costs import deletion_costs
 from noctaya_operator.report.probe_notice import probe_notice
 from noctaya_operator.report.turns import download_notice, node_notice, renewal_at, turn_notice
@@ -305,8 +305,7 @@ def annotation_changes(
         names.ANNOTATION_RUNNING_REPLICAS: notices.running or None,
         names.ANNOTATION_PROBE: notices.probe.text() if notices.probe else None,
     }
-    # The pass of a refused service doesn't know which revision runs, so it leaves this annotation alone.
-    if isinstance(facts, Facts) and plan.initial_engine is not None:
+    if _tells_the_engine(facts, plan):
         replicas[names.ANNOTATION_RUNNING_ENGINE] = render_engine_file(plan.engine)
     changes = deletion_costs(facts)
     for replica, nudge in policy_nudges(facts)[0].items():
@@ -325,6 +324,14 @@ def annotation_changes(
     for key, text in _outdated_tables(facts, plan):
         changes.setdefault(key, {})[names.ANNOTATION_VARIANTS] = text
     return changes
+
+
+def _tells_the_engine(facts: FrontendFacts, plan: FrontendPlan) -> bool:
+    """Tell whether own gateways need the engine file. One that has had it never returns to its variables."""
+    if not isinstance(facts, Facts) or plan.initial_engine is None:
+        return False  # the pass of a refused service doesn't know which revision runs
+    has_told = any(names.ANNOTATION_RUNNING_ENGINE in annotations_of(pod) for pod in facts.gateway_pods)
+    return has_told or facts.update is not None or has_outdated_variables(plan)
 
 
 def _outdated_tables(facts: FrontendFacts, plan: FrontendPlan) -> Iterator[tuple[Key, str]]:

@@ -44,7 +44,7 @@ def same_weights_return(record: Record, name: str) -> Findings:
         if start.file is None:
             continue
         if served and start.file.weights.commit != served.file.weights.commit:
-            exceptions = (owner_asked_for_the_newest, commit_is_gone)
+            exceptions = (owner_asked_for_the_newest, engine_chooses_the_commit, commit_is_gone)
             if not any(applies(record, served, start) for applies in exceptions):
                 yield "8. another commit replaces the one that served", start.at, start.pod.name
             served = None
@@ -122,6 +122,13 @@ def owner_asked_for_the_newest(record: Record, served: Start, start: Start) -> b
     if start.file.source != served.file.source:
         return True
     return _is_fetched_anew(record, name, served.at - RECOVERY, start.at)
+
+
+def engine_chooses_the_commit(record: Record, served: Start, start: Start) -> bool:
+    """You let the engine download a branch itself, and the status has warned you of that."""
+    name = start.pod.labels[names.LABEL_LLMSERVICE]
+    updates = [each.get("update", {}) for each in record.statuses(name, start.at, start.at)]
+    return start.downloads_itself and any("newest commit" in each.get("limitation", "") for each in updates)
 
 
 def fills_another_copy(work: Work, start: Start) -> bool:

@@ -172,7 +172,9 @@ def comes_to_rest(record: Record, end: int) -> Iterator[Broken]:
     """5. Without demand, accelerators come free and writes end. Nothing is done twice, or left behind."""
     for rest in record.rests:
         if _has_spare_weights(rest) and not (
-            deletion_needs_consent(rest) or new_weights_are_unproven(record, rest)
+            deletion_needs_consent(rest)
+            or new_weights_are_unproven(record, rest)
+            or engine_downloaded_them(record, rest)
         ):
             yield Broken("5. weights are left on a disk", rest.step, rest.name, str(rest.weights))
         if stays_awake(rest.services[-1]):
@@ -337,6 +339,14 @@ def new_weights_are_unproven(record: Record, rest: Rest) -> bool:
     loaded = [each for each in record.starts_of(rest.name) if each.has_loaded and each.at < rest.at]
     source = field(rest.services[-1], "model.source.uri")
     return bool(loaded) and loaded[-1].file.source != source and max(map(len, rest.weights)) == 2
+
+
+def engine_downloaded_them(record: Record, rest: Rest) -> bool:
+    """You let the engine download, and the status has said that its files stay. They might be a person's."""
+    starts = [each for each in record.starts_of(rest.name) if each.downloads_itself and each.file]
+    downloaded = {each.file.source for each in starts}
+    was_told = "downloads itself are never deleted" in json.dumps(record.statuses(rest.name, 0, rest.at))
+    return was_told and all(len(sources - downloaded) <= 1 for sources in rest.weights)
 
 
 def _has_spare_weights(rest: Rest) -> bool:

@@ -46,11 +46,6 @@ KNOWN_FAULTS = [
         [_UNANSWERED],
     ),
     KnownFault(
-        "Without a policy, new weights replace the gateway, which then refuses the requests that it holds.",
-        ["Replace: new weights, asleep"],
-        [_UNANSWERED],
-    ),
-    KnownFault(
         "While a spec is refused, new Pods keep the access that it withdraws.",
         ["access: trust withdrawn by a refused edit, asleep"],
         ["3. a new Pod has access that was withdrawn"],
@@ -69,16 +64,6 @@ KNOWN_FAULTS = [
         ["4. the status doesn't name the cause"],
     ),
     KnownFault(
-        "Weights that the engine has downloaded are never deleted, even with cache.replace.",
-        ["no prewarm: new weights, asleep"],
-        ["5. weights are left on a disk"],
-    ),
-    KnownFault(
-        "An engine that downloads its own weights takes the newest commit, even under a policy.",
-        ["no prewarm: new commit, asleep"],
-        ["8. another commit replaces the one that served"],
-    ),
-    KnownFault(
         "After one unlucky start, a good update of a model that never sleeps waits for a second GPU.",
         ["always awake: update whose first start fails, awake"],
         ["2. a good update is given up", "15. the status stays red", "15. a good edit doesn't arrive"],
@@ -92,11 +77,6 @@ KNOWN_FAULTS = [
         "A good update is Degraded while its Pod waits for the old replica's share of a quota.",
         ["quota: new image, awake", "HAMi: larger share, awake"],
         ["15. a good edit turns the status red"],
-    ),
-    KnownFault(
-        "The weights that a download has spared stay if the service gets a policy meanwhile.",
-        ["Replace: new weights + policy added, awake"],
-        ["5. weights are left on a disk"],
     ),
 ]
 

@@ -5,7 +5,7 @@
     until served  it stays if it is complete, as the proof of the other revision's weights
     Verified      it removes all other weights, and then only SERVICE-prewarm remains
 
-Without a policy, it removes the weights that a download had to spare because a replica was reading them.
+It also removes the weights that a download had to spare, because a replica read them and no policy kept them.
 
 Each of these Jobs keeps the weights of the only other Job, so no complete Job outlives its weights.
 """
@@ -112,10 +112,11 @@ def _after_download(facts: Facts, running: ServicePlan, job: Object | None, weig
 
 
 def _remove_unused(facts: Facts, plan: ServicePlan, job: Object | None, weights: State) -> Staging:
-    # The consent must last until the deletion. A policy has its own rule for when weights may go.
-    may_delete = plan.consent.prune and facts.update is None
-    if may_delete and (_spares_weights(facts, plan) or SPARED in annotations_of(facts.job or {})):
-        return _remove_spared(facts, plan, job, weights)
+    if SPARED in annotations_of(facts.job or {}):
+        if _may_remove_spared(facts, plan):
+            return _remove_spared(facts, plan, job, weights)
+    elif plan.consent.prune and _spares_weights(facts, plan):
+        return _note_spared(plan, "true")
     return _clean_up(facts, plan, job) if weights is State.THERE else _removal(facts, job)
 
 
@@ -128,10 +129,15 @@ def _spares_weights(facts: Facts, plan: ServicePlan) -> bool:
     return brings(facts.job, plan) and not mentions(facts.job, names.ENV_PREWARM_PRUNE)
 
 
+def _may_remove_spared(facts: Facts, plan: ServicePlan) -> bool:
+    """The consent must last until the deletion. Under a policy, the new weights must also have served."""
+    if facts.update is None:
+        return plan.consent.prune
+    return plan.service.spec.cache.replace and facts.update.status.state is UpdateState.VERIFIED
+
+
 def _remove_spared(facts: Facts, plan: ServicePlan, job: Object | None, weights: State) -> Staging:
-    """Note on the download that it spares weights, and remove those once a replica has loaded its own."""
-    if SPARED not in annotations_of(facts.job or {}):
-        return _note_spared(plan, "true")
+    """Remove the weights that the download has spared, once a replica has loaded its own."""
     if job is not None:
         if not brings(job, plan):
             return _removal(facts, job)
