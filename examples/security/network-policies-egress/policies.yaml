@@ -37,6 +37,12 @@ spec:
               - {key: serving.noctaya.io/scaler, operator: Exists}
       ports:
         - {protocol: TCP, port: 9091}
+    - to:
+        - podSelector:
+            matchExpressions:
+              - {key: serving.noctaya.io/gateway, operator: Exists}
+      ports:
+        - {protocol: TCP, port: 8080}
 ---
 # Engines may not download for themselves, so services here need `cache.prewarm: true`, the strategy PerReplica,
 # or weights on a claim. Narrow this rule and the next to your hub, bucket or proxy.

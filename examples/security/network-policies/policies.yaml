@@ -44,6 +44,24 @@ spec:
             matchExpressions:
               - {key: serving.noctaya.io/gateway, operator: Exists}
 ---
+# A gateway that stops asks one that stays whether its requests wait in vain.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: noctaya-allow-gateway-to-gateway
+spec:
+  podSelector:
+    matchExpressions:
+      - {key: serving.noctaya.io/gateway, operator: Exists}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchExpressions:
+              - {key: serving.noctaya.io/gateway, operator: Exists}
+      ports:
+        - {protocol: TCP, port: 8080}
+---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -35,6 +35,8 @@ ESTIMATE_TOLERANCE: Final = (15.0, 0.2)
 """The time, and the share of the time left, by which an estimate may be off before it is corrected."""
 RENEW_SECONDS: Final = 60.0
 """How often a decision is made again while a service yields or waits, so that its notice is renewed."""
+STUCK_RENEW_SECONDS: Final = 10
+"""While a gateway stops, the notice that nothing is under way for a model changes this often."""
 
 
 def run_seconds(min_run: float, *, start: float) -> float:

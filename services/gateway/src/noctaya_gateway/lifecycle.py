@@ -5,8 +5,8 @@ finds everything in place. Stop, on SIGTERM or SIGINT: `/readyz` fails while req
 (lame duck, for load balancers to notice); the listeners close; KEDA's streams end cleanly, so that it hears
 of new requests from the gateway that takes over; waiting requests get the backlog timeout to reach a replica;
 all requests then get the drain budget. They keep counting in the demand report, which is withdrawn last. Held
-ones for which no replica can come are refused at once. A further SIGINT, a person at a terminal, ends the
-waiting; a further SIGTERM does not, since a kubelet that restarts repeats it. Exit code 0.
+ones for which no replica can come are refused as soon as that is known. A further SIGINT, a person at a
+terminal, ends the waiting; a further SIGTERM does not, since a kubelet that restarts repeats it. Exit code 0.
 """
 
 from __future__ import annotations
@@ -21,6 +21,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from noctaya_service.process.lifecycle import Stop
 from noctaya_service.process.telemetry import TracingUnusable, configure_tracing
 
+from noctaya_gateway.activation.outlook import Outlook
+from noctaya_gateway.backends.search_domains import machine_search_domains
 from noctaya_gateway.demand.delivery import Delivery, watch
 from noctaya_gateway.errors import Draining
 from noctaya_gateway.reports.tracing import Tracing
@@ -112,8 +114,10 @@ async def drain(settings: GatewaySettings, gateway: Gateway) -> None:
     hurry.install(signal.SIGINT)
     await _unless(hurry, asyncio.sleep(settings.lame_duck))
     listeners.close_listeners()
+    outlook = Outlook(settings.public_service, search=machine_search_domains())
     handing_over = asyncio.create_task(_hand_over(gateway))
-    refusing = asyncio.create_task(_refuse_stranded(gateway))
+    refusing = asyncio.create_task(_refuse_stranded(gateway, outlook))
+    asking = asyncio.create_task(outlook.follow(partial(_awaited, settings, gateway)))
     await _unless(hurry, _serve_backlog(gateway, settings.backlog_timeout))
     budget = settings.drain_timeout
     if not await _unless(hurry, listeners.settle(max(0.0, budget - REFUSE_BEFORE_END))):
@@ -125,7 +129,8 @@ async def drain(settings: GatewaySettings, gateway: Gateway) -> None:
         log.warning("connections were cut at the end of the drain", extra={"connections": cut})
     handing_over.cancel()
     refusing.cancel()
-    await asyncio.wait({handing_over, refusing})
+    asking.cancel()
+    await asyncio.wait({handing_over, refusing, asking})
 
 
 async def _serve_backlog(gateway: Gateway, seconds: float) -> None:
@@ -142,12 +147,22 @@ def _has_backlog(gateway: Gateway) -> bool:
     return bool(gateway.context.uploads.claims) or any(service.line for service in gateway.services)
 
 
-async def _refuse_stranded(gateway: Gateway) -> None:
-    """Refuse the held requests that only another gateway can serve. The listeners are closed by now, so their
-    retries don't come back here."""
+def _awaited(settings: GatewaySettings, gateway: Gateway) -> list[str]:
+    """Name the models that have requests and no replica, if there is a Service to ask about them."""
+    if not settings.public_service:
+        return []
+    return [service.name for service in gateway.services if service.admission.pending and not service.ready]
+
+
+async def _refuse_stranded(gateway: Gateway, outlook: Outlook) -> None:
+    """Refuse the held requests that only another gateway can serve, or none. The listeners are closed by now,
+    so their retries don't come back here."""
     while True:
         for service in gateway.services:
-            if service.line and service.is_stranded:
+            if not service.line or service.ready:
+                continue
+            operator_starts = outlook.is_under_way(service.name)
+            if service.is_stranded(operator_starts=operator_starts) or outlook.is_hopeless(service.name):
                 service.line.fail_all(Draining)
         await asyncio.sleep(LINE_INTERVAL)
 

@@ -47,6 +47,7 @@ from noctaya_gateway.reports.status import (
     Readiness,
     list_activations,
     list_services,
+    prospect,
     readiness,
     report_activity,
     report_usage,
@@ -69,6 +70,7 @@ PATHS = frozenset(
 )
 """Exactly these paths are the gateway's own; everything else is the model's."""
 _SERVICE = "NAMESPACE/NAME; without it, all services"
+_STUCK = "NAMESPACE/NAME of the service that a stopping gateway asks about"
 
 
 def operations(
@@ -90,10 +92,10 @@ def operations(
         response_model=Readiness,
         responses={503: {"model": Readiness, "description": "shutting down"}},
     )
-    async def readyz() -> Response:
+    async def readyz(service: Annotated[str | None, Query(description=_STUCK)] = None) -> Response:
         """Whether the gateway takes requests, with detail on the backend and on the delivery of demand."""
         found = await readiness(services, supervisor, draining=context.draining)
-        return JSONResponse(found.model_dump(), status_code=200 if found.ready else 503)
+        return JSONResponse(found.model_dump() | prospect(services, service), 200 if found.ready else 503)
 
     @app.head(PATH_METRICS, include_in_schema=False)
     @app.get(PATH_METRICS, operation_id="metrics", response_class=PlainTextResponse)
@@ -142,7 +144,7 @@ def operations(
     return app
 
 
-def probes_only(context: ProxyContext) -> FastAPI:
+def probes_only(context: ProxyContext, services: Services) -> FastAPI:
     """The ASGI application for `PATHS` on client ports, when the gateway has an operations port.
 
     Kubelets and load balancers keep their probes. The other paths get 404 and never reach an engine.
@@ -150,9 +152,10 @@ def probes_only(context: ProxyContext) -> FastAPI:
     app = _base_app(openapi_url=None)
 
     @app.api_route(PATH_READYZ, methods=["GET", "HEAD"])
-    async def readyz() -> Response:
+    async def readyz(service: str | None = None) -> Response:
         draining = context.draining
-        return JSONResponse({"ready": not draining, "draining": draining}, 503 if draining else 200)
+        page = {"ready": not draining, "draining": draining, **prospect(services, service)}
+        return JSONResponse(page, 503 if draining else 200)
 
     async def moved() -> Response:
         raise HTTPException(404, "This page is served only on the gateway's operations port.")

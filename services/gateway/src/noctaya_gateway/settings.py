@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import ipaddress
 import os
+import re
 import socket
 from collections.abc import Iterator
 from pathlib import Path
@@ -61,6 +62,12 @@ def _named(variable: str) -> Iterator[None]:
         yield
     except ValueError as error:
         raise ValueError(f"{variable}: {error}") from error
+
+
+def _service_host(value: str) -> str:
+    if value and not re.fullmatch(r"(\*|[a-z0-9-]+)\.[a-z0-9-]+\.svc", value):
+        raise ValueError(f"{value!r} is not NAME.NAMESPACE.svc or *.NAMESPACE.svc")
+    return value
 
 
 def _member(value: str) -> str:
@@ -116,6 +123,11 @@ class GatewaySettings(BaseSettings, ServiceSettings):
     lame_duck: NotNegative = Field(5.0, description="after SIGTERM: unready but still accepting")
     backlog_timeout: NotNegative = Field(0.0, description="then: time for waiting requests to get a replica")
     drain_timeout: NotNegative = Field(20.0, description="then: time for requests in flight")
+    public_service: Annotated[str, AfterValidator(_service_host)] = Field(
+        "",
+        description="NAME.NAMESPACE.svc, which a stopping gateway asks whether its requests wait in vain; "
+        "* stands for each service's name",
+    )
 
     scaler_listen_addr: ListenAddress = Field(":9090", description="ExternalScaler gRPC, without aggregator")
     scaler_tls_cert_file: Path | None = Field(None, description="server certificate chain of the scaler")

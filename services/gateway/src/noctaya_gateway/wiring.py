@@ -98,7 +98,7 @@ def build_gateway(settings: GatewaySettings, *, tracing: Tracing | None = None) 
         context, services, metrics, supervisor, gateway_id=settings.gateway_id, save_usage=save
     )
     apart = settings.operations_listen_addr
-    client_pages = probes_only(context) if apart else pages
+    client_pages = probes_only(context, services) if apart else pages
     if guard is not None:
         pages, client_pages = guard.around(pages, services), guard.around(client_pages, services)
     listeners = Listeners(

@@ -142,7 +142,7 @@ async def test_the_openapi_document_describes_the_endpoints(client: httpx.AsyncC
     document = (await client.get("/noctaya/openapi.json")).json()
     assert document["info"]["version"] == __version__
     assert set(document["paths"]) == PATHS - {"/noctaya/openapi.json"}
-    assert set(document["paths"]["/readyz"]["get"]["responses"]) == {"200", "503"}
+    assert set(document["paths"]["/readyz"]["get"]["responses"]) == {"200", "422", "503"}
     names = [operation["operationId"] for path in document["paths"].values() for operation in path.values()]
     assert len(names) == len(set(names)), names
 

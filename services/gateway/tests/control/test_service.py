@@ -62,18 +62,18 @@ def test_g8_an_ending_gateway_is_stranded_once_keda_has_left_it() -> None:
     for streams, stranded in ((None, False), (1, False), (0, True), (1, False)):
         if streams is not None:  # before that, KEDA may not be installed at all
             rig.service.delivery.streams(streams)
-        assert not rig.service.is_stranded
+        assert not rig.service.is_stranded()
         rig.timers.advance(10)
-        assert rig.service.is_stranded is stranded
+        assert rig.service.is_stranded() is stranded
 
 
 def test_g8_an_ending_gateway_is_stranded_in_the_pause_after_a_failed_start() -> None:
     rig = Rig()
     rig.hold()
     rig.timers.advance(TIMEOUT + 1)
-    assert rig.service.is_stranded
+    assert rig.service.is_stranded()
     rig.up()
-    assert not rig.service.is_stranded
+    assert not rig.service.is_stranded()
 
 
 def test_a_warm_service_with_a_line_is_not_open() -> None:

@@ -35,7 +35,7 @@ from noctaya_operator.decide.decision import (
     decide_frontend,
 )
 from noctaya_operator.decide.standby import turning_on
-from noctaya_operator.decide.writes import new_jobs
+from noctaya_operator.decide.writes import leave_dns, new_jobs
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.intent.choice import UpdateRefused
 from noctaya_operator.intent.intent import Intent, intend, intend_frontend
@@ -98,6 +98,9 @@ class ServiceReconciler:
         try:
             await adopt_for_service(service, self.observer.caches, self.observer.live, self.executor.writer)
             watched = self.observer.watched(service)
+            if await self.observer.is_namespace_deleted(watched):
+                await self.executor.write(Changes(dry_runs=(), writes=leave_dns(watched), held=None))
+                return DONE
 
             # The spec's revision should run, or the last good one while an update can't.
             intent = intend(watched, self.planner)

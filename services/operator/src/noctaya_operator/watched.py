@@ -24,7 +24,7 @@ from noctaya_operator.kube.objects import (
     metadata_of,
     time_of,
 )
-from noctaya_operator.kube.pods import active, address_of, finished, is_ready, template_of
+from noctaya_operator.kube.pods import active, address_of, finished, is_ready, stopping, template_of
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.copy_record import CopyRecord
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -45,6 +45,8 @@ class Membership:
     deployment: Object | None = None
     pods: Sequence[Object] = ()
     """Its active gateway Pods."""
+    has_stopping_pod: bool = False
+    """Whether one of its gateway Pods terminates, and may still hold requests."""
     scalers: Sequence[Object] = ()
     """Its scaler Pods, in any phase."""
     scaler_service: Object | None = None
@@ -127,6 +129,16 @@ class Watched:
     def gateway_pods(self) -> Sequence[Object]:
         """Active Pods of the service's own gateway."""
         return self.active_pods(names.LABEL_GATEWAY)
+
+    @property
+    def has_stopping_gateway(self) -> bool:
+        """Whether a gateway Pod terminates that may hold requests for the service."""
+        return self.membership.has_stopping_pod or any(map(stopping, self.labelled_pods(names.LABEL_GATEWAY)))
+
+    @property
+    def has_only_stopping_gateways(self) -> bool:
+        """Whether no engine and no other gateway is left, as in a namespace that is being deleted."""
+        return self.has_stopping_gateway and not (self.engines or self.gateway_pods or self.membership.pods)
 
     @cached_property
     def backend_pods(self) -> Sequence[Object]:

@@ -2,9 +2,9 @@
 
 Secrets are never listed, and read by name only for services with several gateways. ConfigMaps hold
 what gateways read of services, and standby's supervisor. A Service is deleted only when KEDA has no use for
-it any more, because an LLMGateway serves the LLMService; a claim only for `cache.replace` or
-`cache.replaceStranded`. Clusters with OwnerReferencesPermissionEnforcement require the right to `finalizers`
-for setting `blockOwnerDeletion`.
+it any more, because an LLMGateway serves the LLMService, or when its namespace is being deleted; a claim only
+for `cache.replace` or `cache.replaceStranded`. Clusters with OwnerReferencesPermissionEnforcement require the
+right to `finalizers` for setting `blockOwnerDeletion`.
 """
 
 from __future__ import annotations
@@ -148,7 +148,7 @@ SELDOM: Final[Mapping[Right, str]] = {
     (names.GROUP, "llmgateways", "get"): "a status that somebody else changed first is read anew",
     (names.GROUP, "llmservices", "get"): "a status that somebody else changed first is read anew",
     ("", "configmaps", "patch"): "standby's supervisor and policy, and the record of adapters",
-    ("", "namespaces", "get"): "the Pod Security level, for a service with standby",
+    ("", "namespaces", "get"): "the Pod Security level for standby, and whether a namespace is being deleted",
     ("", "pods", "delete"): "a replica on a lost node",
     ("", "pods/log", "get"): "read when an engine has crashed or is replaced",
     ("", "nodes", "list"): "read while a replica waits for room, and to place a download",

@@ -125,6 +125,15 @@ class PrewarmingFile:
         notice = self.notice(fresh=True)
         return notice is not None and notice.asleep
 
+    @property
+    def stuck(self) -> int | None:
+        """The renewal of the operator's word that nothing is under way; None without that word."""
+        try:
+            renewal = json.loads(self.text() or "{}").get(names.NOTICE_STUCK)
+        except (ValueError, RecursionError, AttributeError):
+            return None
+        return renewal if isinstance(renewal, int) else None
+
     def refusal(self, notice: Notice, *, waited: float = 0.0) -> Prewarming | Asleep | ActivationFailed:
         """The refusal of a request that can't wait for the end."""
         seconds = RETRY_UNKNOWN if notice.left is None else notice.left * (1.0 + 0.1 * self._jitter())

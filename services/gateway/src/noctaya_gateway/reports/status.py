@@ -27,8 +27,9 @@ from noctaya_api.gateway_services import (
 from noctaya_api.messages.gateway_usage import FallbackUsage, GatewayUsage, KeyUsage, ServiceUsage
 from noctaya_api.messages.turns import Activity, ActivityReport
 from noctaya_service.process.supervisor import Supervisor
-from pydantic import BaseModel, Field
+from pydantic import Field
 
+from noctaya_gateway.activation.outlook import Prospect
 from noctaya_gateway.activation.timeline import ActivationTimeline, Moments, Swap
 from noctaya_gateway.backends.probe import REASONS
 from noctaya_gateway.keys.usage import Tally
@@ -46,7 +47,7 @@ SERVICES_PER_STEP: Final = 50
 """Services whose notices are read between two checks of the time slice."""
 
 
-class Readiness(BaseModel):
+class Readiness(Prospect):
     """Whether this gateway takes requests, and what it knows; of several services all together."""
 
     ready: bool = Field(description="takes requests; false from SIGTERM on")
@@ -104,6 +105,19 @@ async def readiness(services: Iterable[Service], supervisor: Supervisor, *, drai
         undelivered_reason=next(filter(None, errors), ""),
         failing_tasks=supervisor.failing,
     )
+
+
+def prospect(services: Services, key: str | None) -> dict[str, object]:
+    """Give what `/readyz` adds for a gateway that stops. An unknown name adds nothing, as most others do."""
+    service = None if key is None else services.get(key) or services.catch_all
+    if service is None or service.ready:
+        return {}
+    notice = service.prewarming.notice()
+    service.turn.look(fresh=False)
+    is_downloading = notice is not None and not notice.state
+    is_queued = service.turn.notice is not None and service.turn.notice.queued
+    under_way = service is services.catch_all and (is_downloading or is_queued)
+    return Prospect(stuck=service.prewarming.stuck, under_way=under_way).model_dump()
 
 
 async def list_services(services: Services, chosen: Iterable[Service]) -> bytes:

@@ -347,16 +347,17 @@ class Service:
             return State.ACTIVATING
         return State.STANDBY if self.can_wake else State.COLD
 
-    @property
-    def is_stranded(self) -> bool:
+    def is_stranded(self, *, operator_starts: bool = False) -> bool:
         """Whether a gateway that ends can get no replica for the requests that it holds.
 
         The files of a terminating Pod change no more, so it never sees a drain end. Another gateway need not
-        sit out its pause after a failed start. A resident wakes without KEDA.
+        sit out its pause after a failed start. A resident wakes without KEDA, and so does a model that the
+        operator starts for these requests.
         """
         if self.balancer.ready:
             return False
-        needs_keda = self.standby is None or not self.standby.resident
+        is_resident = self.standby is not None and self.standby.resident
+        needs_keda = not (is_resident or operator_starts)
         paused = self.activation.paused
         return self.balancer.all_drained or paused or (needs_keda and self.delivery.has_lost_keda)
 

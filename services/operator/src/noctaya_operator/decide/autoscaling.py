@@ -30,12 +30,11 @@ from noctaya_operator.kube.objects import (
     annotations_of,
     condition_holds,
     condition_of,
-    deleting,
     key_of,
     metadata_of,
     uid_of,
 )
-from noctaya_operator.kube.pods import MAIN, container_statuses, is_ready, state_of
+from noctaya_operator.kube.pods import MAIN, container_statuses, is_evicted_from_lost_node, is_ready, state_of
 from noctaya_operator.plan.autoscaling import (
     DNS_SCHEME,
     POLLING_SECONDS,
@@ -54,9 +53,6 @@ from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.turns import turn_text
 from noctaya_operator.render.autoscaling import render_triggers
 from noctaya_operator.watched import soonest
-
-NODE_LOST: Final = "DeletionByTaintManager"
-"""The reason with which Kubernetes stops the Pods of an unreachable node."""
 
 SLOW_POLLING_SECONDS: Final = 180
 MIN_COOLDOWN: Final = 30
@@ -89,8 +85,7 @@ def decide_connection(scaled_object: Object | None, pods: Sequence[Object]) -> S
         prefix=DNS_SCHEME if prefixed else "",
         lost=annotations_of(scaled_object).get(names.ANNOTATION_LOST_SCALER, ""),
     )
-    disruptions = {key_of(pod).name: condition_of(pod, "DisruptionTarget") for pod in pods if deleting(pod)}
-    lost = {name for name, condition in disruptions.items() if condition.get("reason") == NODE_LOST}
+    lost = {key_of(pod).name for pod in pods if is_evicted_from_lost_node(pod)}
     if not lost or written.lost in lost or not any(map(is_ready, pods)):
         return written
     return ScalerConnection(prefix="" if prefixed else DNS_SCHEME, lost=max(lost))

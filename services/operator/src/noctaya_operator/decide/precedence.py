@@ -25,8 +25,21 @@ from noctaya_operator.cluster.crashes import failed_to_start
 from noctaya_operator.decide.orders import Orders
 from noctaya_operator.decide.repair.retry import awaits_old_pods, is_retrying
 from noctaya_operator.facts.facts import FrontendFacts
-from noctaya_operator.kube.objects import Object, changed_at, condition_holds, time_of
-from noctaya_operator.kube.pods import container_status, is_ready, state_of
+from noctaya_operator.kube.objects import (
+    Object,
+    annotations_of,
+    changed_at,
+    condition_holds,
+    metadata_of,
+    time_of,
+)
+from noctaya_operator.kube.pods import (
+    container_status,
+    is_evicted_from_lost_node,
+    is_ready,
+    state_of,
+    stopping,
+)
 from noctaya_operator.plan.autoscaling import (
     SAFE_COOLDOWN,
     Autoscaling,
@@ -36,11 +49,14 @@ from noctaya_operator.plan.autoscaling import (
     usual_autoscaling,
 )
 from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.watched import soonest
 
 WATCHED_POLLING_SECONDS: Final = 1
 """The polling interval while a turn or a trial depends on KEDA to find a service idle."""
 UNREADY_GRACE: Final = 15.0
 """Seconds in which a new or restarted engine must be ready to stay warm. KEDA may report demand late."""
+IDLE_GATEWAY_ENDS: Final = 30.0
+"""Seconds after its deletion by which a gateway without requests has ended, even on a busy node."""
 
 
 class _Order(TypedDict, total=False):
@@ -55,7 +71,12 @@ class _Order(TypedDict, total=False):
 
 
 def _precedence(
-    facts: FrontendFacts, orders: Orders[FrontendPlan], usual: Autoscaling, *, is_unfit: bool
+    facts: FrontendFacts,
+    orders: Orders[FrontendPlan],
+    usual: Autoscaling,
+    *,
+    is_unfit: bool,
+    is_awaited: bool,
 ) -> list[tuple[bool, _Order]]:
     """List each case with its order. If two cases hold and decide the same setting, the upper one wins."""
     plan = orders.plan
@@ -86,6 +107,8 @@ def _precedence(
         (orders.trial.starts, _Order(min_replicas=1)),
         # `scaling.min` or a pin asks for a replica, which KEDA would not start while the scaler is down.
         (plan.min_replicas > 0 and not facts.backend.desired, _Order(force_activation=True)),
+        # The only gateway was replaced while it held requests, and KEDA asks its successor.
+        (is_awaited, _Order(force_activation=True)),
         # Standby and `keepWarm` begin when a pin ends, so KEDA must count the pin as activity.
         (plan.override.keep is not None and stays_long, _Order(force_activation=True)),
         # The trial is over, and the cooldown of an earlier request must not keep its replica.
@@ -107,17 +130,39 @@ def decide_starts_and_stops(
     """Apply the list to the usual settings. Also return the seconds after which time alone changes them."""
     usual = usual_autoscaling(orders.plan)
     unfit_in = _seconds_until_unfit(facts, orders.plan) if warm_stay(facts.plan.scaling) else None
-    cases = _precedence(facts, orders, usual, is_unfit=unfit_in == 0)
+    is_awaited, awaited_changes_in = _awaited_at_stopping_gateway(facts, orders.plan)
+    cases = _precedence(facts, orders, usual, is_unfit=unfit_in == 0, is_awaited=is_awaited)
     decided = _Order()
     for holds, order in cases:
         if holds:
             decided = order | decided
-    return replace(usual, **decided), unfit_in or None
+    return replace(usual, **decided), soonest(unfit_in or None, awaited_changes_in)
 
 
 def _hold_at(replicas: int | None) -> _Order:
     """Keep so many replicas, whatever the demand or the minimum."""
     return _Order(paused_at=replicas, force_activation=False)
+
+
+def _awaited_at_stopping_gateway(facts: FrontendFacts, plan: FrontendPlan) -> tuple[bool, float | None]:
+    """Tell whether a start is needed for requests that KEDA can't see, and in how many seconds that changes.
+
+    A gateway without requests ends at once, so one that is still there has some, unless its node is lost.
+    """
+    is_forced = names.ANNOTATION_KEDA_FORCE_ACTIVATION in annotations_of(facts.scaled_object or {})
+    if plan.aggregated or facts.backend.ready or (facts.backend.desired and not is_forced):
+        return False, None
+    pods = filter(stopping, facts.labelled_pods(names.LABEL_GATEWAY))
+    ages = [_seconds_since_deletion(pod, facts) for pod in pods if not is_evicted_from_lost_node(pod)]
+    timeout = plan.scaling.activation_timeout.seconds
+    changes = (limit - age for age in ages for limit in (IDLE_GATEWAY_ENDS, timeout) if age < limit)
+    return any(IDLE_GATEWAY_ENDS <= age < timeout for age in ages), soonest(*changes)
+
+
+def _seconds_since_deletion(pod: Object, facts: FrontendFacts) -> float:
+    metadata = metadata_of(pod)
+    grace: int = metadata.get("deletionGracePeriodSeconds") or 0
+    return facts.age(metadata["deletionTimestamp"]) + grace  # the timestamp includes the grace period
 
 
 def _seconds_until_unfit(facts: FrontendFacts, plan: FrontendPlan) -> float | None:

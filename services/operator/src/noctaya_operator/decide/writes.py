@@ -26,6 +26,7 @@ from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, WriteMode
 from noctaya_operator.render.common_metadata import has_same_record
 from noctaya_operator.render.standby import has_standby_label
+from noctaya_operator.watched import Watched
 
 SHORTEST_GRACE: Final = 1
 """Seconds. With zero, a Pod would be gone for the scheduler while its process still has the device."""
@@ -135,6 +136,15 @@ def delete_if_ours(
         live = objects.get(unused.ref)
         if live is not None and not deleting(live) and controlled_by(live, owner):
             yield Write(Verb.DELETE, unused.ref, unused.step, live)
+
+
+def leave_dns(watched: Watched) -> list[Write]:
+    """Delete the Service for clients in a deleted namespace, which tells the gateways to stop waiting.
+
+    Kubernetes deletes a namespace's Services only after its last Pod, so the two would wait for each other.
+    """
+    public = Obsolete(ref=watched.names.public_service, step=StepReason.APPLY_GATEWAY_SERVICE)
+    return list(delete_if_ours([public], watched.service, watched.objects))
 
 
 def owned(obj: Object, owner: Object, references: Sequence[Object] = ()) -> Object:

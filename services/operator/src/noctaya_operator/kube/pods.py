@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from noctaya_operator.kube.objects import Object, condition_holds, deleting
+from noctaya_operator.kube.objects import Object, condition_holds, condition_of, deleting
 
 INIT: Final = "initContainerStatuses"
 MAIN: Final = "containerStatuses"
@@ -21,6 +21,16 @@ def finished(pod: Object) -> bool:
 def active(pod: Object) -> bool:
     """Whether a Pod is neither terminating nor finished."""
     return not deleting(pod) and not finished(pod)
+
+
+def stopping(pod: Object) -> bool:
+    """Whether a Pod is terminating, and has not finished yet."""
+    return deleting(pod) and not finished(pod)
+
+
+def is_evicted_from_lost_node(pod: Object) -> bool:
+    """Whether a Pod was deleted because its node doesn't answer."""
+    return deleting(pod) and condition_of(pod, "DisruptionTarget").get("reason") == "DeletionByTaintManager"
 
 
 def is_ready(pod: Object) -> bool:

@@ -19,8 +19,8 @@ from noctaya_core.standby.plan import pod_security_problem
 from noctaya_operator.cluster.crashes import Crash, engine_failure, last_crash
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.kube.client import KubeClient
-from noctaya_operator.kube.errors import ApiError, BadRequest, Forbidden
-from noctaya_operator.kube.objects import Key, Object, key_of, labels_of, uid_of
+from noctaya_operator.kube.errors import ApiError, BadRequest, Forbidden, NotFound
+from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, uid_of
 from noctaya_operator.kube.pods import active, container_runs, is_ready
 from noctaya_operator.kube.resources import EVENTS, NAMESPACES, NODES
 from noctaya_operator.observe.devices import ClaimedDevices
@@ -90,6 +90,13 @@ class Lookups:
             entry = await self._namespaces.one(name, read, 0 if refused else NAMESPACE_MAX_AGE)
             self._namespaces.forget_unwanted()
         return entry.value or {}
+
+    async def is_namespace_deleted(self, namespace: str) -> bool:
+        """Tell whether a namespace is being deleted; False if the operator may not read it."""
+        try:
+            return deleting(await self._client.get(NAMESPACES, "", namespace))
+        except (Forbidden, NotFound):
+            return False
 
     async def engine_failure(self, pods: Sequence[Object]) -> EngineFailure | None:
         """What the engine that crashed last in these Pods has said. The log of a crash is read once."""

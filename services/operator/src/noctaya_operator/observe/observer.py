@@ -131,6 +131,12 @@ class Observer:
             membership=self.gateways.membership(service, status),
         )
 
+    async def is_namespace_deleted(self, watched: Watched) -> bool:
+        """Tell whether a deletion of its namespace has left only stopping gateways of a service."""
+        if not watched.has_only_stopping_gateways:
+            return False
+        return await self.lookups.is_namespace_deleted(watched.names.namespace)
+
     async def facts(self, watched: Watched, intent: Intent[ServicePlan], turns: TurnOrders) -> Facts:
         """Read all that the intended revision depends on. Raises StepFailed when a read is refused."""
         key = key_of(watched.service)

@@ -12,7 +12,7 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.cluster.model_names import Rival, spellings
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of
-from noctaya_operator.kube.pods import active, is_ready
+from noctaya_operator.kube.pods import active, is_ready, stopping
 from noctaya_operator.object_names import GatewayNames, ObjectNames, deployment_ref
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.catalogs import GatewayCatalog
@@ -88,6 +88,7 @@ class SharedGateways:
             gateway=gateway,
             deployment=self.live.cached(deployment_ref(shared)),
             pods=pods,
+            has_stopping_pod=any(map(stopping, self.caches.of_gateway(shared, label=names.LABEL_GATEWAY))),
             scalers=self.caches.of_gateway(shared, label=names.LABEL_SCALER),
             scaler_service=self.live.cached(GatewayNames(gateway).scaler_service),
             files=documents.files(key.name),

@@ -129,6 +129,7 @@ def gateway_settings(plan: FrontendPlan, frontend: Frontend) -> tuple[Object, li
         names.ENV_SERVICE_NAME: refs.service,
         **({names.ENV_BACKEND_ENDPOINTS: engine.endpoints} if engine.endpoints else {}),
         **({names.ENV_HEALTH_PATH: engine.health_path} if engine.health_path else {}),
+        names.ENV_PUBLIC_SERVICE: refs.host(refs.public_service),
         names.ENV_BACKLOG_TIMEOUT: f"{_backlog_timeout(plan)}s",
         names.ENV_DRAIN_TIMEOUT: format_duration_ns(scaling.drain_timeout.nanoseconds),
     }

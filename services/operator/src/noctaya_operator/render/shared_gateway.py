@@ -138,6 +138,7 @@ def _pods(gateway: LLMGateway, frontend: Frontend, keys: list[str]) -> Object:
         names.ENV_LISTEN_ADDR: f":{names.GATEWAY_PORT}",
         names.ENV_DEMAND_AGGREGATOR_URL: frontend.report_url,
         names.ENV_DRAIN_TIMEOUT: format_duration_ns(spec.drain_timeout.nanoseconds),
+        names.ENV_PUBLIC_SERVICE: f"*.{gateway.namespace}.svc",
         names.ENV_ACCESS_LOG: str(spec.access_log),
         names.ENV_SERVICES_DIR: names.SERVICE_DOCUMENTS_DIR,
         **frontend.common_env(mounted),

@@ -72,9 +72,10 @@ def document_update(facts: FrontendFacts, plan: FrontendPlan, notices: Notices) 
             with_line=_gateways_read(facts, LINE_FIELDS, too_old=_WITHOUT_LINE),
             with_priorities=_gateways_read(facts, [PRIORITIES_FIELD], too_old=BEFORE_0_9),
         )
-    # A turn waits for its notice, and held requests wait for the end of one.
+    # A turn waits for its notice, and held requests wait for the end of one. So does a stopping gateway.
     in_turn = facts.turn_orders.turn is not None or facts.status.turn is not None
-    urgent: tuple[str, ...] = (*shards.URGENT, shards.PREWARMING) if in_turn else shards.URGENT
+    is_awaited = in_turn or facts.has_stopping_gateway
+    urgent: tuple[str, ...] = (*shards.URGENT, shards.PREWARMING) if is_awaited else shards.URGENT
     if notices.awaits_update:
         urgent = (*shards.URGENT, shards.PREWARMING, shards.DOCUMENT)
     if plan.variants is not None:

@@ -6,6 +6,7 @@
 * The spec has changed since a start failed, which ends the pause after failed starts.
 * The weights are being downloaded. The estimate is updated only when it changes by much.
 * The service is asleep.
+* Nothing is under way for the model, while one of its gateways stops.
 * The service yields its accelerators, or waits for some.
 * A new revision is being tried or rolled back, and which revision runs.
 * What answers under the name of each variant.
@@ -31,7 +32,7 @@ from noctaya_api.conditions import ObservationReason, WaitCause
 from noctaya_api.keep import time_text
 from noctaya_api.messages.probe import ProbeNotice
 from noctaya_api.messages.turns import TurnNotice
-from noctaya_api.turn_limits import RENEW_SECONDS
+from noctaya_api.turn_limits import RENEW_SECONDS, STUCK_RENEW_SECONDS
 from noctaya_api.v1alpha1.llmservice_repair import RepairState
 from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
@@ -63,12 +64,15 @@ from noctaya_operator.render.document import render_failure
 from noctaya_operator.render.gateway import has_outdated_variables, render_engine_file
 from noctaya_operator.report.deletion_costs import deletion_costs
 from noctaya_operator.report.probe_notice import probe_notice
+from noctaya_operator.report.stuck import is_stuck, marked_as_stuck
 from noctaya_operator.report.turns import download_notice, node_notice, renewal_at, turn_notice
 from noctaya_operator.watched import operations_addresses, soonest
 
 LIMIT: Final = 512
 """Characters of a text: it is shown to clients."""
 _OF_A_FAILURE: Final = (names.ANNOTATION_ACTIVATION_FAILURE, names.ANNOTATION_ACTIVATION_FAILURE_OF)
+_EXACT: Final = ("message", "state", names.NOTICE_STUCK)
+"""The members of a notice whose every change is sent."""
 TOLERANCE: Final = (15.0, 0.2)
 """Seconds, and part of what is left, by which an estimate may be wrong without a new notice."""
 NODE_GRACE: Final = timedelta(minutes=2)
@@ -120,10 +124,12 @@ def notices_of(
     why, wait = next(_failures(facts, outcome, status), (None, 0.0))
     is_withheld = wait > 0 or (hold is not None and hold.hides_failures)
     failure = None if why is None or is_withheld else why[:LIMIT].strip()
+    notice = next(_reasons_to_wait(facts, outcome, failure, hold), None)
+    stuck = facts.has_stopping_gateway and hold is None and is_stuck(facts, outcome)
     notices = Notices(
         gateways=operations_addresses(facts.gateway_pods),
         failure=failure,
-        notice=next(_reasons_to_wait(facts, outcome, failure, hold), None),
+        notice=marked_as_stuck(notice, facts.now) if notice and stuck else notice,
         leaving=_addresses(filter(deleting, facts.engines)),
         running=_addresses(outcome.backend.pods) if engine.ready_by_probe or engine.supervised else "",
         resident=bool(residents(facts)),
@@ -132,7 +138,10 @@ def notices_of(
         probe=probe_notice(facts, outcome.judgment),
     )
     return notices, soonest(
-        wait if wait > 0 else None, hold.requeue_after if hold else None, policy_nudges(facts)[1]
+        wait if wait > 0 else None,
+        hold.requeue_after if hold else None,
+        STUCK_RENEW_SECONDS if stuck else None,
+        policy_nudges(facts)[1],
     )
 
 
@@ -375,7 +384,7 @@ def says_the_same(current: str | None, wanted: str | None, *, now: datetime) -> 
     if current == wanted or current is None or wanted is None:
         return current == wanted
     before, after = _parsed(current), _parsed(wanted)
-    if before is None or after is None or any(before[name] != after[name] for name in ("message", "state")):
+    if before is None or after is None or any(before[name] != after[name] for name in _EXACT):
         return False
     if after["state"] == names.NOTICE_TURN:
         return False
@@ -394,7 +403,7 @@ def _parsed(notice: str) -> dict[str, Any] | None:
     try:
         values = json.loads(notice)
         ready = values.get("readyAt") and datetime.fromisoformat(values["readyAt"])
-        return {"state": values.get("state"), "message": values["message"], "readyAt": ready}
+        return {name: values.get(name) for name in _EXACT} | {"message": values["message"], "readyAt": ready}
     except (ValueError, KeyError, AttributeError, TypeError):
         return None
 

@@ -14,10 +14,14 @@ from noctaya_operator.kube.resources import ENDPOINT_SLICES, SERVICES
 
 from world.kubernetes.state import Pod, State
 
+API_SERVER = "kubernetes.default.svc"
+
 
 class Network:
     def __init__(self, state: State) -> None:
         self._state = state
+        self.dns_error = 0
+        """If set, each look-up fails with this code."""
         self._turns = count()
         self._published: dict[str, object] = {}
 
@@ -64,8 +68,10 @@ class Network:
     async def getaddrinfo(self, host: str, port: int, **_: object) -> list[tuple[Any, ...]]:
         service = self._service(host)
         addresses = [pod.ip for pod in self._selected(service) if pod.is_ready] if service else []
-        if not addresses:
-            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        if host.startswith(API_SERVER) or (service and service["spec"].get("clusterIP") != "None"):
+            addresses = [host]  # stands for its cluster IP, which it has without any Pod too
+        if self.dns_error or not addresses:
+            raise socket.gaierror(self.dns_error or socket.EAI_NONAME, "Name or service not known")
         return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (address, port)) for address in addresses]
 
     async def create_connection(

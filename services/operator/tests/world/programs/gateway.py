@@ -6,14 +6,16 @@ Only its listeners are replaced. Clients, KEDA and the operator call it without 
 from __future__ import annotations
 
 import asyncio
+import json
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from unittest.mock import patch
-from urllib.parse import urlsplit
+from urllib.parse import parse_qs, urlsplit
 
 # The gateway imports these on demand, which would be after it has been given the world's clock.
 import noctaya_gateway.reports.reporter
@@ -194,10 +196,33 @@ class Gateway(Door):
                 )
         raise NotImplementedError(f"the world's gateway lacks the page {path}")
 
+    def accept(self) -> asyncio.Protocol:
+        """Take the connection of a gateway that stops."""
+        return _ReadyPage(self._readyz)
+
+    def _readyz(self, service: str) -> dict[str, object]:
+        with self._process.entered():
+            return {} if self.is_older else status.prospect(self.services, service)
+
     # What the drain asks of the listeners
 
     def close_listeners(self) -> None:
         del self._container.servers[_port(self._settings.listen_addr)]
+
+
+class _ReadyPage(asyncio.Protocol):
+    """Answers `GET /readyz?service=`."""
+
+    def __init__(self, page: Callable[[str], dict[str, object]]) -> None:
+        self._page = page
+
+    def connection_made(self, transport: asyncio.Transport) -> None:
+        self._transport = transport
+
+    def data_received(self, data: bytes) -> None:
+        (service,) = parse_qs(urlsplit(data.split()[1].decode()).query)["service"]
+        body = json.dumps(self._page(service)).encode()
+        self._transport.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
 
 
 def gateway_in(pod: Pod) -> Gateway:

@@ -122,6 +122,8 @@ spec:
           value: dns://chat-pods.team.svc:9000
         - name: NOCTAYA_HEALTH_PATH
           value: /ready
+        - name: NOCTAYA_PUBLIC_SERVICE
+          value: chat.team.svc
         - name: NOCTAYA_BACKLOG_TIMEOUT
           value: 1200s
         - name: NOCTAYA_DRAIN_TIMEOUT

@@ -96,6 +96,8 @@ spec:
           value: dns://chat-pods.team.svc:8000
         - name: NOCTAYA_HEALTH_PATH
           value: /health
+        - name: NOCTAYA_PUBLIC_SERVICE
+          value: chat.team.svc
         - name: NOCTAYA_BACKLOG_TIMEOUT
           value: 900s
         - name: NOCTAYA_DRAIN_TIMEOUT
