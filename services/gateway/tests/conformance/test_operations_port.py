@@ -5,6 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from noctaya_gateway.activation.outlook import Prospect, ask_gateway
+from noctaya_gateway.backends.balancer import Address
 from noctaya_kit import eventually, free_ports
 
 from .conftest import Serve, Start
@@ -104,3 +106,20 @@ async def test_the_operations_port_must_be_a_port_of_its_own(start: Start, other
     address = f"127.0.0.1:{free_ports(1)[0]}"
     with pytest.raises(GatewayExitError, match=f"OPERATIONS_LISTEN_ADDR: needs another port than {other}"):
         await start(healthy=False, NOCTAYA_OPERATIONS_LISTEN_ADDR=address, **{other: address})
+
+
+@pytest.mark.parametrize("variables", [APART, {}], ids=["apart", "together"])
+async def test_g8_a_stopping_gateway_hears_on_the_client_port_only_what_is_stuck(
+    serve: Serve, tmp_path: Path, variables: dict[str, str]
+) -> None:
+    rig = serve(**variables)
+    notices = {"stuck": '{"message": "no room", "stuck": 7}', "loading": '{"message": "a download"}'}
+    for name, text in notices.items():
+        (tmp_path / name).write_text(text)
+        rig.describe(name, namespace="team", prewarmingFile=str(tmp_path / name), backendEndpoints="none")
+    await rig.gateway.start()
+    address = Address("127.0.0.1", rig.gateway.port)
+
+    assert await ask_gateway(address, "team/stuck") == Prospect(stuck=7)
+    assert await ask_gateway(address, "team/loading") == Prospect()
+    assert await ask_gateway(address, "team/unknown") == Prospect()
