@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from noctaya_api import names
 from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.reload.stated_access import StatedAccess, access_of_manifests
 from noctaya_cli.models.on_disk.model_files import as_known
 
 from ..running import manifests_of
@@ -155,3 +156,48 @@ async def test_refused_manifests_take_away_too(edited: Edited) -> None:
     (edited.folder / "one.yaml").unlink()
     await edited.wait()
     assert list(served(edited)) == ["two"]
+
+
+TRUSTING = "  chat: {source: chat.gguf, args: [--media-path, /srv], env: {HF_TOKEN: abc}}\n"
+
+
+@pytest.mark.parametrize(
+    ("entry", "setting"),
+    [
+        (TRUSTING.replace("/srv]", "/srv, --seed, '1']") + MISTAKE, ""),
+        (TRUSTING.replace("chat.gguf", "absent.gguf"), ""),
+        (TRUSTING.replace("--media-path, /srv", "") + MISTAKE, "--media-path"),
+        (TRUSTING.replace("HF_TOKEN", "OTHER") + MISTAKE, "HF_TOKEN"),
+        (PLAIN.replace("chat.gguf", "absent.gguf"), "--media-path"),
+    ],
+    ids=["tuning", "absent source", "flag", "variable", "absent source without access"],
+)
+async def test_no_engine_keeps_access_that_an_edit_withdraws(host: Host, entry: str, setting: str) -> None:
+    run = Followed(host, HOSTED + TRUSTING)
+    await run.edit(HOSTED + entry)
+    assert ("chat" in served(run)) == (not setting)
+    if setting:
+        assert setting in run.reloader.state()["left_out"]["chat"]
+    assert not await run.edit(HOSTED + PLAIN)
+    assert "chat" in served(run)
+
+
+@pytest.mark.parametrize(
+    ("runtime", "args", "setting"),
+    [
+        ("r", ["--trust-remote-code"], ""),
+        ("r", [], "--trust-remote-code"),
+        ("typo", [], "--trust-remote-code"),
+    ],
+)
+def test_a_manifests_runtime_withdraws_access(runtime: str, args: list[str], setting: str) -> None:
+    def stated(name: str, words: list[str]) -> StatedAccess:
+        service = {"kind": "LLMService", "metadata": {"name": "chat"}, "spec": {"runtime": {"name": name}}}
+        engine = {
+            "kind": "InferenceRuntime",
+            "metadata": {"name": "r"},
+            "spec": {"container": {"args": words}},
+        }
+        return access_of_manifests([service, engine])
+
+    assert stated(runtime, args).withdrawn_since(stated("r", ["--trust-remote-code"]), "chat") == setting

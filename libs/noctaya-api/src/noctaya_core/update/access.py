@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 _GRANTING: Final = re.compile(
@@ -32,10 +32,16 @@ class Access(NamedTuple):
 
 def check_access(old: Iterator[Access], new: Iterator[Access]) -> None:
     """Raise NoWayBack if the `new` settings take access away."""
+    if setting := narrowed_access(old, new):
+        raise NoWayBack(f"the edit changed {setting}, and a rollback must not restore access")
+
+
+def narrowed_access(old: Iterable[Access], new: Iterable[Access]) -> str:
+    """Name a setting by which the `new` ones take access away; empty if they take none."""
     before = set(old)
     after = set(new)
-    if narrowed := (before - after) | {each for each in after - before if each.guards}:
-        raise NoWayBack(f"the edit changed {min(narrowed).name}, and a rollback must not restore access")
+    narrowed = (before - after) | {each for each in after - before if each.guards}
+    return min(narrowed).name if narrowed else ""
 
 
 def access_of_flags(line: str) -> Iterator[Access]:

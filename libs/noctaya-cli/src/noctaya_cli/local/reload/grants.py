@@ -26,6 +26,7 @@ from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.reload.stated_access import StatedAccess, access_of_entries, access_of_manifests
 from noctaya_cli.local.snapshot import Snapshot
 from noctaya_cli.manifests.shared_gateway import behind_gateways, served_by
 from noctaya_cli.models.file.fields import RemoteFields
@@ -62,6 +63,7 @@ class Grants:
     """All names and values in the files. A variant whose name is not among them has been deleted."""
     keys: Path | None = None
     """The key file that a models file names."""
+    access: StatedAccess = field(default_factory=StatedAccess)
     is_whole: bool = False
     """Whether all could be read, so that what is missing has been deleted."""
 
@@ -98,6 +100,10 @@ def read_file_grants(path: Path) -> Grants:
         mentioned=mentioned,
         words=_words(sections),
         keys=key_file,
+        access=access_of_entries(
+            {service: entries[name] for name, service in services_of(entries).items()},
+            sections.get("defaults"),
+        ),
         is_whole=True,
     )
 
@@ -119,11 +125,13 @@ def read_manifest_grants(snapshot: Snapshot, options: RunOptions) -> Grants:
     """Read what the manifests among the files of a snapshot grant."""
     services, gateways = list[LLMService](), list[LLMGateway]()
     words = frozenset[str]()
+    all_objects: list[Mapping[str, Any]] = []
     is_whole = STANDARD_INPUT not in options.files
     for path in (each for each in snapshot.files if each != options.models_file):
         try:
             objects = list(_objects_in(path))
             words |= _words(objects)
+            all_objects += objects
             services += (_service(each) for each in objects if each["kind"] == names.LLMSERVICE_KIND)
             gateways += (_gateway(each) for each in objects if each["kind"] == names.LLMGATEWAY_KIND)
         except (OSError, UnusableFile, YamlError, ValueError):
@@ -143,7 +151,11 @@ def read_manifest_grants(snapshot: Snapshot, options: RunOptions) -> Grants:
         for alias, targets in parse_aliases(spec.aliases).targets.items():
             aliases.setdefault(alias, tuple(name for name in targets if name not in others))
     return Grants(
-        models=models, aliases=aliases, words=words, is_whole=is_whole and bool(services or gateways)
+        models=models,
+        aliases=aliases,
+        words=words,
+        access=access_of_manifests(all_objects),
+        is_whole=is_whole and bool(services or gateways),
     )
 
 

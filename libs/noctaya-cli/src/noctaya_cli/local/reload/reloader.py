@@ -25,8 +25,8 @@ from noctaya_cli.local.plan.ports import PortUnavailable
 from noctaya_cli.local.plan.protection import KeyHistory
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.grants import Grants, read_file_grants, read_manifest_grants
-from noctaya_cli.local.reload.withdrawal import is_read, still_sent, withdraw
-from noctaya_cli.local.snapshot import Snapshot, take_snapshot
+from noctaya_cli.local.reload.withdrawal import is_read, still_sent, withdraw, withdrawn_access
+from noctaya_cli.local.snapshot import Snapshot, can_be_read_again, take_snapshot
 from noctaya_cli.models.file.remote import is_loopback
 
 POLL_INTERVAL = 0.25
@@ -214,6 +214,10 @@ class Reloader:
         self._keys = KeyHistory()
         self._keys.record(services.plans, options)
         self._applied = self._seen = self._settled = snapshot
+        self._applied_grants = (
+            self._read_grants() if can_be_read_again(options.files) else (Grants(), Grants())
+        )
+        """What the files said when the running engines were planned."""
         self._seen_at = clock()
         self._due = math.inf
         self._refusal = ""
@@ -284,14 +288,17 @@ class Reloader:
             return
         settled = self._clock() >= self._seen_at + LONG_SETTLE_TIME
         outcome = await in_daemon_thread(self._plan_edit)
+        grants = await in_daemon_thread(self._read_grants)
         if await self._has_changed():  # the plans may mix two versions
             return
+        if isinstance(outcome, _Edit):
+            outcome = self._kept_access(outcome, grants) or outcome
         if not settled and (isinstance(outcome, str) or outcome.takes_away):
             self._due = self._seen_at + LONG_SETTLE_TIME
         elif isinstance(outcome, str):
             await self._refuse(outcome)
         else:
-            await self._apply(outcome.options, outcome.plans)
+            await self._apply(outcome.options, outcome.plans, grants)
 
     async def _has_changed(self) -> bool:
         snapshot = await asyncio.to_thread(take_snapshot, self._watched)
@@ -339,6 +346,16 @@ class Reloader:
         except Exception as error:  # noqa: BLE001 - no edit may end the models that run
             return f"the edit can't be planned: {error!r}"
 
+    def _kept_access(self, edit: _Edit, grants: tuple[Grants, Grants]) -> str:
+        """Refuse an edit that withdraws access from a model which has to keep its former engine."""
+        left_out = edit.options.left_out
+        kept = [plan for plan in edit.plans if plan.name in left_out]
+        withdrawn = withdrawn_access(kept, edit.options, grants, self._applied_grants)
+        return "\n".join(
+            f"{name}: its former engine can't stay, since {setting} has changed: {left_out[name]}"
+            for name, setting in withdrawn.items()
+        )
+
     def _takes_away(self, options: RunOptions, plans: Sequence[ServicePlan]) -> bool:
         changes = compare(self._services.plans, plans)
         loses_keys_line = options.keeps_file_keys and not self.options.keeps_file_keys
@@ -363,7 +380,9 @@ class Reloader:
         if await self._has_changed():  # they may be half saved, and are read again when they have settled
             return []
         before = self._services.plans
-        plans, options = withdraw(before, self._in_force, file=file, manifests=manifests)
+        plans, options = withdraw(
+            before, self._in_force, file=file, manifests=manifests, applied=self._applied_grants
+        )
         if summary := compare(before, plans).summary:
             self._in_force = options
             self._services.apply(plans, options)
@@ -386,7 +405,9 @@ class Reloader:
             reason += f"\nstill open on {self.options.host} without a key: {', '.join(keyless)}"
         self._emit(EventKind.EDIT_REFUSED, text=reason)
 
-    async def _apply(self, options: RunOptions, plans: Sequence[ServicePlan]) -> None:
+    async def _apply(
+        self, options: RunOptions, plans: Sequence[ServicePlan], grants: tuple[Grants, Grants]
+    ) -> None:
         before = self._services.plans
         try:
             self._services.apply(plans, options)
@@ -394,6 +415,7 @@ class Reloader:
             await self._refuse(str(error))
             return
         self._keys.record(plans, options)
+        self._applied_grants = grants
         is_retry = self._due == math.inf
         self._applied, self._due = self._seen, math.inf
         await self._take_up()

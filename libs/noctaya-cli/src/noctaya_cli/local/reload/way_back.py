@@ -54,14 +54,18 @@ def find_obstacle(good: ServicePlan, wanted: ServicePlan) -> str:
 
 
 def _access_of(plan: ServicePlan) -> Iterator[Access]:
-    given = (*plan.container.command, *plan.container.arguments)
-    line = " ".join(given)
-    words = [part for word in _with_scripts(given) for part in _flag_and_value(word)]
     variables = dict(plan.container.environment)
     if plan.endpoint.sends_run_key:
         variables.pop(VARIABLE, None)  # it comes and goes with the engine, and not by the owner's wish
+    return access_of_process((*plan.container.command, *plan.container.arguments), variables)
+
+
+def access_of_process(given: tuple[str, ...], environment: dict[str, str]) -> Iterator[Access]:
+    """Yield the access that a command line and its variables grant or guard."""
+    line = " ".join(given)
+    words = [part for word in _with_scripts(given) for part in _flag_and_value(word)]
     assignments = (word.partition("=") for word in words if "=" in word)
-    variables |= {name: value for name, _, value in assignments if name.isidentifier()}
+    variables = environment | {name: value for name, _, value in assignments if name.isidentifier()}
     yield from access_of_flags(line)
     for name, value in variables.items():
         yield from access_of_setting(f"the variable {name}", name, value)

@@ -2,7 +2,8 @@
 
 A deleted model, variant, fallback or remote model is gone.
 Aliases, keys and origins are as the files have them.
-No model is added, no engine is changed, and no model loses its keys.
+A model whose engine would keep access that the files withdraw is left out.
+No model is added, no other engine is changed, and no model loses its keys.
 """
 
 from collections.abc import Sequence
@@ -26,13 +27,25 @@ _CHANGED: Final = "its entry has changed in an edit that is refused"
 
 
 def withdraw(
-    plans: Sequence[ServicePlan], options: RunOptions, *, file: Grants, manifests: Grants
+    plans: Sequence[ServicePlan],
+    options: RunOptions,
+    *,
+    file: Grants,
+    manifests: Grants,
+    applied: tuple[Grants, Grants],
 ) -> tuple[list[ServicePlan], RunOptions]:
-    """Return the plans and options without what the models `file` and the `manifests` no longer grant."""
+    """Return the plans and options without what the models `file` and the `manifests` no longer grant.
+
+    `applied` is what those two said when the engines were planned.
+    """
     entries = options.lineup.entries if options.lineup else {}
     keys = file.keys or options.file_keys
     kept, left_out = list[ServicePlan](), dict(options.left_out)
+    withdrawn = withdrawn_access(plans, options, (file, manifests), applied)
     for plan in plans:
+        if setting := withdrawn.get(plan.name):
+            left_out[plan.name] = f"an edit that is refused has changed {setting}, so its engine may not run"
+            continue
         source = file if plan.name in entries else manifests
         grant = source.models.get(entries.get(plan.name, plan.name))
         if grant is None:
@@ -61,6 +74,22 @@ def withdraw(
     if options.models_file is None:
         return kept, replace(options, left_out=left_out)
     return kept, replace(options, file_keys=keys, left_out=left_out, aliases=aliases)
+
+
+def withdrawn_access(
+    plans: Sequence[ServicePlan],
+    options: RunOptions,
+    now: tuple[Grants, Grants],
+    applied: tuple[Grants, Grants],
+) -> dict[str, str]:
+    """Map the models whose engines have lost access to the setting that takes it."""
+    entries = options.lineup.entries if options.lineup else {}
+    return {
+        plan.name: setting
+        for plan in plans
+        for new, old in zip(now, applied, strict=True)
+        if (setting := new.access.withdrawn_since(old.access, entries.get(plan.name, plan.name)))
+    }
 
 
 def _server_of(plan: ServicePlan) -> object:
