@@ -1,5 +1,6 @@
 """Keys that their owner has taken away stop working, whatever keeps the new ones from the gateway."""
 
+import math
 from unittest.mock import AsyncMock
 
 import pytest
@@ -198,3 +199,36 @@ async def test_a_config_map_that_cannot_be_written_holds_up_no_other():
         world.state.remove(CONFIGMAPS, Key(NAMESPACE, taken))
         await world.settle(60)
         assert world.the(LLM_GATEWAYS, "shared")["status"]["conditions"][0]["status"] == "True"
+
+
+@simulated
+async def test_the_status_says_that_former_keys_work_while_their_config_map_cannot_be_written():
+    async with World() as world:
+        await protect(world, shared=True)
+        for verb in ("patch", "update"):
+            world.server.faults.fail(status=403, times=math.inf, verb=verb, resource=CONFIGMAPS)
+        await world.change(endpoint=keys("new"))
+        await world.settle(200)
+        assert (await world.ask(key=OLD)).ok
+        assert world.condition("Protected") == ("False", "KeysPending")
+        for kind in ("Protected", "Degraded"):
+            assert "still accepts the keys of Secret old" in world.message(kind)
+        assert "former keys" in world.the(LLM_GATEWAYS, "shared")["status"]["conditions"][0]["message"]
+
+        world.put_secret("old", {"key": "sk-other-0123456789abcdef"})
+        await world.settle(120)
+        assert (await world.ask(key=OLD)).status in {401, 404}
+
+
+@simulated
+async def test_a_key_is_revoked_in_the_secret_that_stands_in_for_an_invalid_name():
+    async with World() as world:
+        await protect(world)
+        await world.change(endpoint=keys("New Keys"))
+        await world.settle(30)
+        assert "the keys of Secret old still work" in world.message("Protected")
+        assert world.status()["authentication"]["secretRef"]["name"] == "old"
+
+        world.put_secret("old", {"key": NEW})
+        await world.settle(120)
+        assert (await world.ask(key=OLD)).status == 401

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from noctaya_api.names import API_VERSION
+from noctaya_api.names import API_VERSION, LABEL_GATEWAY
 from noctaya_cli.cluster.access import connect
 from noctaya_cli.cluster.keys import deploy_keys, secret_of
 from noctaya_cli.models.file.key_file import keys_in
@@ -141,3 +141,46 @@ def test_a_deployment_keeps_changes_and_revokes_limits(space: Namespace) -> None
         assert (space.stored(), space.deploy(line)) == (web + line, [])
     assert space.deploy(b"name=app key=sk-1 model=a\n")[-1] == "key app revoked"
     assert space.stored() == web
+
+
+def mount(space: Namespace, secret: str, content: bytes) -> None:
+    """Run a gateway Pod that reads this Secret, as the gateway's chart does."""
+    space.answer("POST", SECRETS, {"metadata": {"name": secret}, "data": {"k": b64encode(content).decode()}})
+    volume = {"name": "client-auth", "secret": {"secretName": secret, "items": [{"key": "k"}]}}
+    metadata = {"name": "solo-gateway-1", "labels": {LABEL_GATEWAY: "solo"}}
+    pod = {"metadata": metadata, "spec": {"volumes": [volume]}, "status": {"phase": "Running"}}
+    space.collections["/api/v1/namespaces/models/pods"] = [pod]
+
+
+def test_a_key_is_revoked_where_it_is_in_force_while_the_secrets_name_is_invalid(space: Namespace) -> None:
+    chat = space.service("chat", authentication=OWN)
+    key = space.run("add", "ann").stdout
+    chat["spec"]["endpoint"] = {"authentication": {"secretRef": {"name": "New Keys", "key": "clients"}}}
+    chat["status"] = {"authentication": OWN}
+    assert "secretRef.name" in space.run("add", "bob", code=1).stderr
+    result = space.run("revoke", "ann")
+    assert not accepted(space.stored("own", "clients"), key)
+    assert "Secret models/own stay in force" in result.stderr
+
+
+def test_a_revocation_says_that_a_service_has_yet_to_get_these_keys(space: Namespace) -> None:
+    chat = space.service("chat", authentication=OWN)
+    space.run("add", "ann")
+    pending = {"type": "Protected", "status": "False", "reason": "KeysPending", "message": "Secret old"}
+    chat["status"] = {"conditions": [pending | {"lastTransitionTime": "2026-01-01T00:00:00Z"}]}
+    assert "may still work for chat: Secret old" in space.run("revoke", "ann").stderr
+    assert "may still work for chat: Secret old" in space.run("revoke", "bob", code=1).stderr
+
+
+@pytest.mark.parametrize("has_it", [True, False])
+def test_a_revocation_names_a_pod_that_reads_the_key_elsewhere(space: Namespace, has_it: bool) -> None:
+    space.gateway()
+    space.run("add", "ann")
+    mount(space, "former", space.stored() if has_it else b"sk-other-0123456789abcdef name=ann")
+    said = space.run("revoke", "ann").stderr
+    assert ("still works: Pod solo-gateway-1 reads entry k of Secret former" in said) == has_it
+
+
+def test_a_gateway_with_its_own_chart_is_said_to_keep_its_keys(space: Namespace) -> None:
+    mount(space, "solo", b"sk-solo-0123456789abcdef name=ann")
+    assert "still accepts the keys in entry k of Secret solo" in space.run("revoke", "ann", code=1).stderr

@@ -240,7 +240,8 @@ class GatewayReconciler:
         documents = self.gateways.documents(key)
         failure = documents.failure
         if failure and (isinstance(failure, PlanError) or not failure.error.transient):
-            return refused_status(stored, failure.reason, str(failure), now=self.now())
+            message = f"{failure}; until it is written, its models keep their former keys and settings"
+            return refused_status(stored, failure.reason, message, now=self.now())
         served = sum(len(summary.services) for summary in documents.summaries())
         remote = len(documents.remote_models())
         refused = {shown(name): why for name, why in _refused_remote_models(gateway, documents).items()}

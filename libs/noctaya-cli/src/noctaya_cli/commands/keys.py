@@ -158,6 +158,7 @@ def revoke(
     kubeconfig: Kubeconfig = None,
 ) -> None:
     """Delete every key of this name. Running requests finish. With no key left, all requests are refused."""
+    from noctaya_cli.control.cluster_keys import ClusterKeys  # noqa: PLC0415
     from noctaya_cli.models.file.key_file import keys_in  # noqa: PLC0415
 
     with _store(file, key_file, gateway, service, namespace, context, kubeconfig) as store:
@@ -170,6 +171,9 @@ def revoke(
         elif not keys.lines:
             note("that was the last key, so every request is refused until you add a key")
         _report(store, keys.errors, changed=store.required)
+        if isinstance(store, ClusterKeys):
+            for warning in store.still_valid(name):
+                complain(warning, level="warning")
 
 
 @contextmanager

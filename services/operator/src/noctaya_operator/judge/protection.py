@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Final
 
 from noctaya_api import names
@@ -13,9 +14,18 @@ from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.judge.admission import PodRefusal
 from noctaya_operator.kube.objects import key_of
 from noctaya_operator.kube.pods import finished, is_ready
-from noctaya_operator.plan.keys import ENGINE_KEY_VOLUME, LOCKED, ClientKeys, volume_reference
+from noctaya_operator.plan.keys import (
+    CLIENT_KEYS_FIELD,
+    ENGINE_KEY_VOLUME,
+    LOCKED,
+    ClientKeys,
+    file_reference,
+    volume_reference,
+)
+from noctaya_operator.render import shards
 from noctaya_operator.render.document import key_files
 
+_NOT_DELIVERED: Final = "the Pods of the LLMGateway don't know that yet"
 FORMER_KEYS_GRACE: Final = 120.0
 """Seconds for which a gateway Pod with the former keys, or none, may answer while it waits for its
 replacement. One that never starts must not keep revoked keys in force."""
@@ -30,7 +40,7 @@ def protection(facts: FrontendFacts) -> Verdict:
         accepts = f"accepts the keys of Secret {former.name}" if former else "answers without a key"
         message += f", but Pod {pod} {accepts} until it is replaced"
     elif facts.plan.placement.keys_pending:
-        message += ", but the Pods of the LLMGateway don't know that yet"
+        message += f", but {_shared_former_keys(facts) or _NOT_DELIVERED}"
     elif _no_pod_started(facts):
         message += ", but no gateway Pod has started with it"
     else:
@@ -43,7 +53,8 @@ def unreadable_keys(facts: FrontendFacts, refusal: PodRefusal | None) -> Verdict
     reason = ObservationReason.KEY_FILE_UNREADABLE
     if former_keys_grace_left(facts) == 0:
         message = f"requests with the new keys fail until the gateway Pods have {_entries(facts, 'and')}"
-        return Verdict(True, reason, f"{message}; {refusal.message}" if refusal else message)
+        parts = (message, _shared_former_keys(facts), refusal.message if refusal else "")
+        return Verdict(True, reason, "; ".join(filter(None, parts)))
     is_shared = facts.plan.placement.name is not None
     is_refused = facts.membership.keys_unreadable if is_shared else facts.own_keys_unreadable
     if is_refused is None:  # a new operator writes nothing until the gateways have answered
@@ -78,6 +89,19 @@ def rotation_begins(facts: FrontendFacts) -> bool:
         return False
     mounted = [volume_reference(pod["spec"]) for pod in filter(is_ready, facts.gateway_pods)]
     return bool(mounted) and all(reference == former.secret_ref for reference in mounted)
+
+
+def _shared_former_keys(facts: FrontendFacts) -> str:
+    """Say what the LLMGateway accepts while its ConfigMap has other keys or none; empty if it has the new."""
+    member, wanted = facts.membership, facts.plan.keys.authentication
+    written = member.written.get(shards.DOCUMENT)
+    if member.gateway is None or written is None or wanted is None:
+        return ""
+    former = file_reference(json.loads(written).get(CLIENT_KEYS_FIELD))
+    if former == wanted.secret_ref:
+        return ""
+    accepts = f"accepts the keys of Secret {former.name}" if former else "answers without a key"
+    return f"LLMGateway {member.gateway.name} still {accepts} until its ConfigMap is written"
 
 
 def _engine_key_note(facts: FrontendFacts) -> str:
@@ -118,7 +142,11 @@ def _whose_keys(keys: ClientKeys) -> str:
     reference, gateway = keys.authentication.secret_ref, keys.authentication.inherited_from
     needed = f"clients need a key from Secret {reference.name}"
     if keys.problem:
-        instead = "no key is accepted" if reference == LOCKED.secret_ref else f"{needed} as before"
+        instead = (
+            "no key is accepted"
+            if reference == LOCKED.secret_ref
+            else f"the keys of Secret {reference.name} still work"
+        )
         place = f"in LLMGateway {gateway}, " if keys.reason is ProtectionReason.GATEWAY_KEYS else ""
         return f"{place}authentication.{keys.problem}; {instead}"
     if keys.reason is ProtectionReason.RETAINED_KEYS:
