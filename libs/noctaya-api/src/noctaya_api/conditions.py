@@ -124,6 +124,12 @@ class Reason(StrEnum):
     WAITING_FOR_DEVICE = "WaitingForDevice"
 
 
+class RefusalReason(StrEnum):
+    """Reasons of `Ready` for a service whose spec is refused. `Degraded` has the step that refuses."""
+
+    ACCESS_WITHDRAWN = "AccessWithdrawn"
+
+
 class KeepReason(StrEnum):
     """Reasons of `Kept`; `Asleep` is one of `Ready` too."""
 

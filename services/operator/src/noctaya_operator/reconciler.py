@@ -159,7 +159,7 @@ class ServiceReconciler:
         """Report a step that can't be done, and bring keys, moves, pauses and turns to the service anyway."""
         watched = self.observer.watched(service)
         _, document = self.observer.gateways.document(service)
-        intent = intend_frontend(watched, document, self.planner.defaults)
+        intent = intend_frontend(watched, document, self.planner, error)
         self._track_move(watched, intent)
         facts = await self.observer.frontend_facts(watched, intent, self._turn_orders(watched))
         self.trials.may_begin(facts)  # a refused service leaves the queue

@@ -1,6 +1,7 @@
 """The fourth value of a pass: its remedies, the writes that carry them out, and what is true afterwards.
 
-For a refused service only the frontend is decided, and its engine and weights stay as they are.
+For a refused service the frontend is decided, and what needs no plan: a stop for withdrawn access, a new Pod
+for a broken one, and the deletion of removed adapters.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmState
 from noctaya_core.standby.plan import pod_security_problem
 
 from noctaya_operator.cluster.symptoms import BackendState
+from noctaya_operator.decide.adapters.refused import remove_adapters
 from noctaya_operator.decide.adapters.steps import decide_adapters
 from noctaya_operator.decide.copies.steps import decide_copies
 from noctaya_operator.decide.download_site import download_site
@@ -24,8 +26,9 @@ from noctaya_operator.decide.objects import frontend_writes, object_writes, rend
 from noctaya_operator.decide.orders import Orders
 from noctaya_operator.decide.outcome import Outcome, frontend_outcome, outcome_of
 from noctaya_operator.decide.pull_route import route_pulls
-from noctaya_operator.decide.repair.broken import examination_recheck
+from noctaya_operator.decide.repair.broken import examination_recheck, removals
 from noctaya_operator.decide.repair.effects import remember_repair, repair_recheck, repair_writes
+from noctaya_operator.decide.repair.refused import next_replacement
 from noctaya_operator.decide.repair.retry import retry_recheck
 from noctaya_operator.decide.repair.steps import next_repair
 from noctaya_operator.decide.replacements import next_eviction, pod_replacements
@@ -51,7 +54,8 @@ from noctaya_operator.decide.weights import (
 )
 from noctaya_operator.decide.writes import Write, delete_if_ours, needs_dry_run
 from noctaya_operator.facts.facts import Facts, FrontendFacts
-from noctaya_operator.intent.repair import plan_in_repair
+from noctaya_operator.intent.repair import plan_in_repair, stored_repair
+from noctaya_operator.intent.withdrawal import was_withdrawn
 from noctaya_operator.judge.autoscaling_state import silence_ends_in
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.slow_load import next_slow_load
@@ -72,6 +76,8 @@ FOREIGN_RETRY: Final = 60.0
 """Seconds until the next look at an object that is in the way and that no watch shows."""
 SECRET_RECHECK: Final = 1800.0
 """Seconds until the next look at the demand Secret, which is not watched."""
+_NEXT_STEP: Final = 1.0
+"""Seconds until a step that may only follow this pass's writes."""
 _NOT_WATCHED: Final = {
     StepReason.NAME_CONFLICT,
     StepReason.DEMAND_AUTHENTICATION,
@@ -201,6 +207,7 @@ def decide(
             next_slow_load(facts),
             examination_recheck(judgment),
             owner_delay(facts),
+            _NEXT_STEP if orders.barred else None,
             SECRET_RECHECK if plan.aggregated else None,
         ),
     )
@@ -220,7 +227,8 @@ def decide_frontend(
     """
     held = _waits_for_weights(facts, judgment.backend) if held is None else held
     trial = decide_trial(facts, None, may_begin=False)
-    orders = _orders(facts, facts.plan, trial, held=held, wants_standby=False)
+    repair = next_replacement(facts, judgment)
+    orders = _orders(facts, facts.plan, trial, held=held, wants_standby=False, repair=repair)
     step = UpdateStep(facts.status.update if has_update_policy(facts.service) else None)
     if update is not None:
         step = next_update(update, seen_in_refusal(update, error), facts.now)
@@ -229,6 +237,11 @@ def decide_frontend(
     gets_objects = facts.plan.engine != UNKNOWN_ENGINE and not step.rolls_back
     objects, objects_change_in = render_orders(facts, orders) if gets_objects else ((), None)
     writes = list(frontend_writes(facts, orders.plan, objects)) if gets_objects else []
+    of_adapters, deletion_in = remove_adapters(facts)
+    if gets_objects:
+        # A replica goes only once an earlier pass has recorded that.
+        writes += [*remember_repair(facts, repair), *removals(judgment, stored_repair(facts)), *of_adapters]
+    is_unrecorded = repair is not None and repair != stored_repair(facts)
     retry = FOREIGN_RETRY if error.reason in _NOT_WATCHED else None
     return Decision(
         dry_runs=[new for new in objects if needs_dry_run(new, facts.objects.get(new.ref))],
@@ -236,7 +249,14 @@ def decide_frontend(
         held=held,
         outcome=frontend_outcome(facts, judgment, orders, writes),
         update=step,
-        requeue_after=soonest(retry, objects_change_in, trial.requeue_after),
+        requeue_after=soonest(
+            retry,
+            objects_change_in,
+            trial.requeue_after,
+            deletion_in,
+            examination_recheck(judgment),
+            _NEXT_STEP if is_unrecorded else None,
+        ),
     )
 
 
@@ -264,7 +284,9 @@ def _orders(
     table, variants = decide_variants(facts, engine)
     initial = engine_in_variables(facts, engine, held=held)
     plan = replace(plan, engine=engine, initial_engine=initial, variants=table)
-    return Orders(plan=plan, held=held, trial=trial, repair=repair, variants=variants)
+    # A whole pass may yet be refused, so only the one after its success lets the engine start.
+    barred = was_withdrawn(facts) if isinstance(facts, Facts) else bool(plan.withdrawn)
+    return Orders(plan=plan, held=held, barred=barred, trial=trial, repair=repair, variants=variants)
 
 
 def _check_cluster(facts: Facts) -> None:

@@ -19,6 +19,7 @@ from noctaya_operator.decide.writes import (
 )
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.intent.kueue import kueue_labels
+from noctaya_operator.intent.withdrawal import with_engine_record
 from noctaya_operator.judge.protection import former_keys_grace_left
 from noctaya_operator.kube.objects import controlled_by, deleting
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -41,6 +42,8 @@ def render_orders(
         stop_open_gateways=grace_left == 0,
         engine_labels=kueue_labels(facts),
     )
+    if isinstance(orders.plan, ServicePlan):
+        objects = tuple(with_engine_record(each, orders.plan) for each in objects)
     return objects, soonest(requeue_after, grace_left or None)
 
 

@@ -23,6 +23,8 @@ class Orders(Generic[P_co]):
     """The intent's plan, with the repair, the download's nodes, and what the gateways are to believe."""
     held: bool
     """Whether the backend is kept at zero until its weights and adapters are there."""
+    barred: bool = False
+    """Whether it is kept at zero because its Pods would have access that was withdrawn."""
     trial: TrialOrders = NO_TRIAL
     repair: RepairStatus | None = None
     """The current or last one."""

@@ -122,7 +122,7 @@ def outcome_of(
         orders=orders,
         finding=found,
         scaled_object=scaled_object,
-        autoscaling=judge_autoscaling(facts, scaled_object, held=orders.held),
+        autoscaling=judge_autoscaling(facts, scaled_object, held=orders.held or orders.barred),
         job=job,
         verdict=Progressing() if is_repaired else rollout.pull or judgment.verdict,
         hopeless=judgment.hopeless and progress is None,
@@ -146,7 +146,7 @@ def frontend_outcome(
         orders=orders,
         finding=judgment.finding,
         scaled_object=scaled_object,
-        autoscaling=judge_autoscaling(facts, scaled_object, held=orders.held),
+        autoscaling=judge_autoscaling(facts, scaled_object, held=orders.held or orders.barred),
         job=job_state(facts.job),
     )
 

@@ -91,6 +91,8 @@ def _precedence(
         return _Order(cooldown=min(usual.cooldown, max(seconds, shortest)))
 
     return [
+        # A refused edit has withdrawn access that the Pods would still have.
+        (orders.barred, _hold_at(0)),
         # A user has paused KEDA above zero. Our pause would take that annotation over, and then remove it.
         (paused_above_zero(facts.scaled_object or {}), _Order(paused_at=None)),
         # The weights are not there yet, and an engine would hold its accelerator while it waits for them.

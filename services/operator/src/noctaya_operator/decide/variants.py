@@ -7,16 +7,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
 from noctaya_api import names
 from noctaya_api.messages.adapters import MAX_MESSAGE
-from noctaya_api.messages.model_description import parse_description
 from noctaya_api.messages.variant_parameters import parameter_problems
 from noctaya_api.messages.variants import AdapterEntry, VariantEntry, VariantTable
-from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_variants import Variant, VariantState, VariantStatus
 from noctaya_core.engine.adapters import AdapterSupport
 from noctaya_core.parameter_limit import MAX_PARAMETER_BYTES, parameter_bytes
@@ -132,7 +129,7 @@ def _of_base(
     record: AdapterRecord,
     facts: FrontendFacts,
 ) -> VariantsReport:
-    base = record.bases.get(key) or Base(family=_family(facts), model_name="", cache="")
+    base = record.bases.get(key) or Base(family=facts.family, model_name="", cache="")
     wanted = record.launches.get(base.launch)
     support, failure = AdapterSupport(), ""
     if isinstance(facts, Facts):
@@ -155,15 +152,6 @@ def _of_base(
         failure=failure,
     )
     return report_variants(variants, base.search.for_status(results), known)
-
-
-def _family(facts: FrontendFacts) -> Family:
-    if isinstance(facts, Facts):
-        return facts.plan.runtime.spec.family
-    with suppress(ValueError):
-        described = parse_description(facts.plan.engine.variables.get(names.ENV_MODEL_DESCRIPTION, ""))
-        return Family(str(described.engine))
-    return Family.CUSTOM
 
 
 def _with_folders_of(entry: VariantEntry, other: VariantEntry) -> VariantEntry:

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
+from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedService
+from noctaya_api.messages.model_description import parse_description
 from noctaya_api.messages.probe import ProbeReport
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure, LLMServiceStatus, PodWait
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_api.v1alpha1.llmservice_usage import UsageStatus
@@ -21,10 +25,12 @@ from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.facts.replica_download import ReplicaDownload
 from noctaya_operator.facts.update_fit import UpdateFit
 from noctaya_operator.facts.usage import UsageFacts
-from noctaya_operator.kube.objects import Key, Object
+from noctaya_operator.kube.objects import Key, Object, annotations_of
 from noctaya_operator.plan.download import Report
 from noctaya_operator.plan.frontend import FrontendPlan
+from noctaya_operator.plan.refused import FAMILY
 from noctaya_operator.plan.revision import Update
+from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.plan.turns import NO_ORDERS, TurnOrders
 from noctaya_operator.watched import Watched
 
@@ -122,8 +128,22 @@ class FrontendFacts(Watched):
     placing: PlacingFacts = field(default_factory=PlacingFacts)
     failure: EngineFailure | None = None
     """The latest crash of an engine that has not loaded since."""
+    engine_logs: Mapping[str, str] = field(default_factory=dict)
+    """Masked excerpts of the engines that are being replaced, by the name of the Pod."""
     requeue_after: float | None = None
     """Seconds after which one of these facts may have changed without an event."""
+
+    @property
+    def family(self) -> Family:
+        """The engine's family. If the service is refused, its Deployment or its gateways tell it."""
+        if isinstance(self.plan, ServicePlan):
+            return self.plan.runtime.spec.family
+        with suppress(ValueError):
+            return Family(annotations_of(self.deployment or {}).get(FAMILY, ""))
+        with suppress(ValueError):
+            described = parse_description(self.plan.engine.variables.get(names.ENV_MODEL_DESCRIPTION, ""))
+            return Family(str(described.engine))
+        return Family.CUSTOM
 
     @property
     def pod_wait(self) -> PodWait | None:
@@ -155,8 +175,6 @@ class Facts(ServiceObjects, FrontendFacts):
     """Those that have a replica or the weights, in the order of their names; None if one can't be read."""
     other_nodes: NodeList = field(default_factory=NodeList)
     """Read only beside an unready or avoided node, after a failed start, or before a replica is replaced."""
-    engine_logs: Mapping[str, str] = field(default_factory=dict)
-    """Masked excerpts of the engines that are being replaced, by the name of the Pod."""
     namespace_labels: Mapping[str, str] = field(default_factory=dict)
     """Read only for a service with standby; empty when they can't be read."""
     whole_devices: Mapping[str, int] = field(default_factory=dict)

@@ -63,7 +63,7 @@ def way_back(
         raise NoWayBack(f"the InferenceRuntime {good.runtime_name} was deleted, or is not valid")
     newest = wanted.runtime or runtime.spec
     check_access(_access_of(good), _access_of(wanted.model_copy(update={"runtime": newest})))
-    check_access(_placement_of(good.runtime), _placement_of(runtime.spec))
+    check_access(placement_of(good.runtime), placement_of(runtime.spec))
     if wanted.runtime_name != good.runtime_name:
         # Naming another runtime must not preserve what an administrator has since taken from this one.
         check_access(_access_of(good), _access_of(good.model_copy(update={"runtime": runtime.spec})))
@@ -130,7 +130,8 @@ def _with_metadata(old: PodTemplate | None, new: PodTemplate | None) -> PodTempl
     return template or None
 
 
-def _placement_of(runtime: InferenceRuntimeSpec) -> Iterator[Access]:
+def placement_of(runtime: InferenceRuntimeSpec) -> Iterator[Access]:
+    """Yield the settings that say where a runtime's engines may run."""
     for part in (runtime.accelerator.manifest(), (runtime.pod_template or {}).get("spec")):
         if not isinstance(part, dict):
             continue
@@ -141,9 +142,13 @@ def _placement_of(runtime: InferenceRuntimeSpec) -> Iterator[Access]:
 
 
 def _access_of(inputs: Inputs) -> Iterator[Access]:
-    """Count the `runtime.files` that a setting names as a part of it, since a rollback restores them too."""
-    for setting in _settings_of(inputs):
-        texts = [inputs.files.get(name) for name in _OWN_FILE.findall(setting.value)]
+    return with_files(_settings_of(inputs), inputs.files)
+
+
+def with_files(settings: Iterator[Access], files: Mapping[str, str]) -> Iterator[Access]:
+    """Count the `runtime.files` that a setting names as a part of it, since a Pod gets them with it."""
+    for setting in settings:
+        texts = [files.get(name) for name in _OWN_FILE.findall(setting.value)]
         yield access_by(setting.name, [setting.value, *texts], guards=setting.guards)
 
 
@@ -151,13 +156,14 @@ def _settings_of(inputs: Inputs) -> Iterator[Access]:
     if inputs.cache.strategy is CacheStrategy.HOST_PATH:
         yield access_by("the cache's host path", None)
     if inputs.runtime is not None:
-        yield from _of_container(inputs.runtime.container.manifest())
-        yield from _of_pod(inputs.runtime.pod_template)
-    yield from _of_container({"args": inputs.args_override})
-    yield from _of_pod(inputs.pod_template)
+        yield from of_container(inputs.runtime.container.manifest())
+        yield from of_pod(inputs.runtime.pod_template)
+    yield from of_container({"args": inputs.args_override})
+    yield from of_pod(inputs.pod_template)
 
 
-def _of_pod(template: PodTemplate | None) -> Iterator[Access]:
+def of_pod(template: PodTemplate | None) -> Iterator[Access]:
+    """Yield the access that a Pod template grants or guards."""
     pod = (template or {}).get("spec")
     if not isinstance(pod, dict):
         return
@@ -171,13 +177,14 @@ def _of_pod(template: PodTemplate | None) -> Iterator[Access]:
         else:
             harmless.append(volume.get("name"))
     for container in (*_entries(pod, "initContainers"), *_entries(pod, "containers")):
-        yield from _of_container(container)
+        yield from of_container(container)
         for mount in _entries(container, "volumeMounts"):
             if mount.get("name") not in harmless:
                 yield access_by(f"the mount of {mount.get('name')}", [container.get("name"), mount])
 
 
-def _of_container(container: Mapping[str, Any]) -> Iterator[Access]:
+def of_container(container: Mapping[str, Any]) -> Iterator[Access]:
+    """Yield the access that a container grants or guards."""
     if context := container.get("securityContext"):
         yield access_by("securityContext", [container.get("name"), context], guards=True)
     for source in _entries(container, "envFrom"):

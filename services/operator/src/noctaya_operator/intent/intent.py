@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Generic, TypeVar
 
-from noctaya_operator.defaults import Defaults
 from noctaya_operator.intent.choice import UpdateRefused
 from noctaya_operator.intent.jobs import assign_jobs
 from noctaya_operator.intent.move import Move, keys_of, next_move
 from noctaya_operator.intent.planner import Planner
+from noctaya_operator.intent.withdrawal import was_withdrawn, withdrawn_access
 from noctaya_operator.kube.objects import Object, controlled_by
-from noctaya_operator.plan.error import PlanError
+from noctaya_operator.plan.error import BeingRecreated, PlanError, StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.refused import plan_refused
 from noctaya_operator.plan.revision import Update
@@ -59,10 +59,16 @@ def _at_mounted_copy(
     return plan.at_copy(number), update
 
 
-def intend_frontend(watched: Watched, document: Object, defaults: Defaults) -> Intent[FrontendPlan]:
+def intend_frontend(
+    watched: Watched, document: Object, planner: Planner, error: PlanError | StepFailed
+) -> Intent[FrontendPlan]:
     """Plan only the frontend of a refused service. `document` is the one at its LLMGateway, or empty."""
     ours = {ref: obj for ref, obj in watched.objects.items() if controlled_by(obj, watched.service)}
-    plan = plan_refused(watched.service, ours, document, defaults=defaults, now=watched.now)
+    plan = plan_refused(watched.service, ours, document, defaults=planner.defaults, now=watched.now)
+    # A good edit that only meets a passing error stops no engine.
+    may_pass = isinstance(error, BeingRecreated) or (isinstance(error, StepFailed) and error.error.transient)
+    if not may_pass or was_withdrawn(watched):
+        plan = replace(plan, withdrawn=withdrawn_access(watched, planner.runtimes.all()))
     return _in_cluster(watched, plan, None)
 
 

@@ -49,7 +49,7 @@ class Planner:
     """Keeps the newest plans until an argument of `plan_service` changes."""
 
     def __init__(self, runtimes: Runtimes, defaults: Defaults) -> None:
-        self._runtimes = runtimes
+        self.runtimes = runtimes
         self.defaults = defaults
         self._planned: dict[Key, _Planned] = {}
 
@@ -103,7 +103,7 @@ class Planner:
             planned = error
         if not has_update_policy(service):
             return Choice(planned)
-        runtimes = list(self._runtimes.all())
+        runtimes = list(self.runtimes.all())
         choice = choose(watched, parsed, planned, runtimes=runtimes, plan_former=plan_former)
         return caught_up(watched, choice, parsed, runtimes=runtimes, plan_former=plan_former)
 
@@ -120,11 +120,11 @@ class Planner:
         if last and last.arguments == arguments:
             return last.plan
         pinned = parsed.spec.runtime.name
-        if pinned and (why := self._runtimes.broken.get(pinned)):
+        if pinned and (why := self.runtimes.broken.get(pinned)):
             raise PlanError(StepReason.RUNTIME_RESOLUTION, f"InferenceRuntime {pinned!r} is not valid: {why}")
         plan = plan_service(
             parsed,
-            runtimes=self._runtimes.all(),
+            runtimes=self.runtimes.all(),
             defaults=self.defaults,
             precedent=precedent,
             override=override,

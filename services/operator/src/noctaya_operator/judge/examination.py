@@ -14,10 +14,10 @@ from noctaya_core.examination import Case, Standing, examine, symptoms_that_coun
 from noctaya_core.replacement import FAILED_BY_COMPARISON, cause_of, reason_of
 
 from noctaya_operator.cluster.crashes import is_loaded
-from noctaya_operator.facts.facts import Facts
+from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.facts.suspects import closed_replicas, is_at
 from noctaya_operator.facts.usage import placed
-from noctaya_operator.kube.objects import Object, annotations_of, deleting, key_of
+from noctaya_operator.kube.objects import Object, annotations_of, deleting, key_of, owner_references_of
 from noctaya_operator.kube.pods import is_ready
 
 
@@ -32,7 +32,7 @@ class BrokenReplica:
     """Whether it may still finish an answer. One that all gateways have condemned can't."""
 
 
-def examine_replicas(facts: Facts, standby: StandbyStatus | None) -> list[Case]:
+def examine_replicas(facts: FrontendFacts, standby: StandbyStatus | None) -> list[Case]:
     """Judge the replicas whose probe has failed."""
     if standby is not None and standby.state not in {StandbyState.AWAKE, StandbyState.UNKNOWN}:
         return []  # an engine that sleeps can't answer
@@ -53,7 +53,7 @@ def examine_replicas(facts: Facts, standby: StandbyStatus | None) -> list[Case]:
     )
 
 
-def broken_replicas(facts: Facts, cases: Sequence[Case]) -> list[BrokenReplica]:
+def broken_replicas(facts: FrontendFacts, cases: Sequence[Case]) -> list[BrokenReplica]:
     """List the replicas to replace. A pass that has not seen a deletion yet finds them in the same order."""
     failed_alone = [
         BrokenReplica(pod, reason_of(case), cause_of(case), needs_drain=False)
@@ -69,7 +69,7 @@ def only_errors(pod: Object, reports: Sequence[ListedService]) -> bool:
     return any(is_at(pod, replica.address) for report in reports for replica in report.failing)
 
 
-def remedy(facts: Facts) -> str:
+def remedy(facts: FrontendFacts) -> str:
     """Say what a person can do about an engine that Noctaya doesn't replace."""
     command = f"`noctaya stop {facts.names.service} --now` ends the engine"
     if _knows_probe(facts) and not _limits_silence(facts):
@@ -77,14 +77,19 @@ def remedy(facts: Facts) -> str:
     return command
 
 
-def last_to_answer(facts: Facts) -> tuple[str, str]:
+def last_to_answer(facts: FrontendFacts) -> tuple[str, str]:
     """Read the revision and the ReplicaSet of the last custom engine that has answered the probe."""
     service = facts.objects.get(facts.names.backend_service, {})
     revision, _, replica_set = annotations_of(service).get(names.ANNOTATION_ANSWERED_PROBE, "").partition(" ")
     return revision, replica_set
 
 
-def _by_comparison(facts: Facts) -> Iterator[BrokenReplica]:
+def replica_set_of(pod: Object) -> str:
+    """Name the ReplicaSet that has made a Pod."""
+    return next((str(owner.get("name")) for owner in owner_references_of(pod)), "")
+
+
+def _by_comparison(facts: FrontendFacts) -> Iterator[BrokenReplica]:
     """Yield the replicas that have long given a client only errors, while another replica answers it."""
     reports = facts.gateway_health or ()
     pods = placed(facts.pods)
@@ -103,11 +108,15 @@ def _addresses_among(addresses: set[str], pods: Sequence[Object]) -> set[str]:
     return {address for address in addresses if any(is_at(pod, address) for pod in pods)}
 
 
-def _knows_probe(facts: Facts) -> bool:
-    revision, _ = last_to_answer(facts)
-    return facts.plan.runtime.spec.family is not Family.CUSTOM or revision == facts.revision
+def _knows_probe(facts: FrontendFacts) -> bool:
+    if facts.family is not Family.CUSTOM:
+        return True
+    revision, replica_set = last_to_answer(facts)
+    if isinstance(facts, Facts):
+        return revision == facts.revision
+    return bool(replica_set) and all(replica_set_of(pod) == replica_set for pod in facts.backend_pods)
 
 
-def _limits_silence(facts: Facts) -> bool:
+def _limits_silence(facts: FrontendFacts) -> bool:
     timeout = facts.plan.endpoint.stall_timeout
     return timeout is not None and timeout.nanoseconds > 0

@@ -35,7 +35,7 @@ _WAITS_FOR_COPY: Final = finding(ObservationReason.SCHEDULING_DELAYED, AWAITS_CO
 
 @dataclass(frozen=True, kw_only=True)
 class Judgment:
-    """How one service is doing. The defaults describe a refused service, whose engine is not judged."""
+    """How one service is doing. The defaults describe a refused service, whose starts are not judged."""
 
     backend: BackendState
     """As clients have it: a replica that awaits its probe doesn't count as ready."""
@@ -121,7 +121,10 @@ def judge_frontend(facts: FrontendFacts) -> Judgment:
     standby = standby_status(facts)
     turns = facts.turn_orders
     symptoms = list(map(pod_symptom, facts.backend_pods))
+    cases = examine_replicas(facts, standby)
     return Judgment(
+        cases=cases,
+        broken=broken_replicas(facts, cases),
         backend=facts.backend,
         finding=urgent_symptom(facts, facts.backend, symptoms, standby, turns),
         standby=standby,

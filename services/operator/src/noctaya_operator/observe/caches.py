@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, Final
 
 from noctaya_api import names
+from noctaya_api.conditions import Phase
 from noctaya_core.cluster.limit_ranges import Bounds, bounds_of
 from noctaya_core.manifests.readable import mapping
 
@@ -183,6 +184,14 @@ def runtime_selectors(service: Object) -> Iterator[str]:
     good = _inside(_inside(_inside(service, "status"), "update"), "lastGood")
     if good.get("runtime") not in {None, wanted.get("name")}:
         yield f"name:{good['runtime']}"
+    # The engine of a refused service still runs on its former runtime, which may withdraw access.
+    is_degraded = _inside(service, "status").get("phase") == Phase.DEGRADED
+    if is_degraded and (former := resolved_runtime(service)) not in {
+        "",
+        wanted.get("name"),
+        good.get("runtime"),
+    }:
+        yield f"name:{former}"
 
 
 def resolved_runtime(service: Object | None) -> str:

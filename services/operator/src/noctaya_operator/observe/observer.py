@@ -218,12 +218,14 @@ class Observer:
             values |= {"objects": {**watched.objects, **found}, **self._of_gateways(watched)}
             next_step_in = soonest(intent.move.requeue_after, turns.requeue_after)
         usage = await self.meter.read(watched, plan.placement.gateway, rechecks)
+        accused = accused_pods(watched, usage.health or ())
         return FrontendFacts(
             **values,
             plan=plan,
             demand_token=new_demand_token(),
             turn_orders=turns,
             usage=usage,
+            engine_logs=await self.lookups.engine_logs(accused, replaced_pod(watched)),
             requeue_after=soonest(next_step_in, *rechecks),
         )
 

@@ -121,6 +121,8 @@ class FrontendPlan:
     """What an own gateway starts with, if it learns of `engine` from an annotation."""
     variants: VariantTable | None = None
     """Set by the pass, which knows the replicas. None for a service without variants."""
+    withdrawn: str = ""
+    """The setting by which a refused spec takes access from the engine, which therefore may not run."""
 
     @property
     def endpoint(self) -> Endpoint:

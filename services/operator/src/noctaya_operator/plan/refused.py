@@ -55,6 +55,9 @@ RUNTIME_VARIABLES: Final = (
     names.ENV_MODEL_DESCRIPTION,
 )
 """The gateway's settings that describe the engine."""
+ACCESS: Final = f"{names.GROUP}/access"
+FAMILY: Final = f"{names.GROUP}/engine-family"
+"""Annotations of the engine's Deployment, which tell a refused service what its Pods were made from."""
 UNKNOWN_ENGINE: Final = EngineInterface()
 """Of a service that has neither a gateway nor a document."""
 _UNREADABLE: Final = Authentication(secret_ref=SecretKeyRef(name="?", key="?"))

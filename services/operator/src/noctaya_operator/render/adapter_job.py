@@ -9,12 +9,15 @@ from noctaya_api import names
 from noctaya_api.messages.adapters import ENV_ORDER, AdapterOrder, Location, WantedAdapter
 from noctaya_api.model_source import Scheme
 from noctaya_api.v1alpha1.llmservice_delivery import InlineSource
+from noctaya_api.v1alpha1.pod_security import VOLUME_GROUP
 from noctaya_core.engine._model_files import model_file
 
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, labels_of
 from noctaya_operator.plan.adapter_record import Base, Batch
 from noctaya_operator.plan.adapters import directory_of
+from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
+from noctaya_operator.render import security
 from noctaya_operator.render.adapters import (
     adapter_agent,
     download_env,
@@ -25,11 +28,21 @@ from noctaya_operator.render.adapters import (
 )
 from noctaya_operator.render.affinity import on_ordinary_nodes
 from noctaya_operator.render.backend import beside_the_weights
-from noctaya_operator.render.metadata import backend_selector, manifest
+from noctaya_operator.render.metadata import backend_selector, manifest, workload_labels
 from noctaya_operator.render.order import customized_job
-from noctaya_operator.render.pod_parts import CACHE_VOLUME, cache_volume, env_list, volume_mount
+from noctaya_operator.render.pod_parts import CACHE_VOLUME, cache_volume, env_list, volume_mount, without_mesh
 from noctaya_operator.render.prewarm import job_template, pod_at_cache, with_reserve
 
+_PLACEMENT: Final = (
+    "nodeName",
+    "nodeSelector",
+    "affinity",
+    "tolerations",
+    "priorityClassName",
+    "imagePullSecrets",
+)
+_TIME_TO_DELETE: Final = 600
+"""Seconds, with the wait for a node."""
 _KEEP_FINISHED: Final = 3600
 """Seconds. The operator deletes the Job at once, unless the service is refused meanwhile."""
 
@@ -59,18 +72,52 @@ def render_adapter_job(plan: ServicePlan, base: Base, batch: Batch) -> Object:
     elif plan.cache is None:
         # A check is no reason to rent an accelerator.
         pod = on_ordinary_nodes(pod)
-    job = manifest(
+    template = job_template(plan, with_reserve(with_one_volume_per_claim(pod), plan))
+    return customized_job(_job(plan, batch, template, plan.download_seconds), plan, node=plan.node)
+
+
+def render_deletion_job(plan: FrontendPlan, engine: Object, base: Base, batch: Batch) -> Object:
+    """Render a refused service's Job, which deletes folders in the cache of the `engine`'s Pod template."""
+    running = engine["spec"]
+    (volume,) = (each for each in running["volumes"] if each["name"] == CACHE_VOLUME)
+    if claim := volume.get("persistentVolumeClaim"):
+        volume = volume | {"persistentVolumeClaim": {"claimName": claim["claimName"]}}
+        group = running.get("securityContext", {}).get("fsGroup", VOLUME_GROUP)
+        user = security.writing_pod(None) | {"fsGroup": group}
+    else:
+        user = security.ROOT_POD
+    mount = volume_mount(CACHE_VOLUME, names.CACHE_MOUNT, read_only=False)
+    container = adapter_agent(
+        plan, ["--root", directory_of(plan.names.service, batch.base, base)], [(volume, mount)]
+    )
+    container["env"] = env_list({ENV_ORDER: _order(base, batch, None).packed()})
+    pod = {
+        **{name: running[name] for name in _PLACEMENT if name in running},
+        **security.NOTHING_INJECTED,
+        "restartPolicy": "Never",
+        "securityContext": user,
+        "containers": [container],
+        "volumes": [volume],
+    }
+    labels = workload_labels(plan.names.prewarm_job, names.LABEL_LLMSERVICE, plan.names.service)
+    if copy := labels_of(engine).get(names.LABEL_CACHE_COPY):
+        labels = labels | {names.LABEL_CACHE_COPY: copy}
+    template = {"metadata": without_mesh(labels, {}), "spec": pod}
+    return customized_job(_job(plan, batch, template, _TIME_TO_DELETE), plan)
+
+
+def _job(plan: FrontendPlan, batch: Batch, template: Object, seconds: int) -> Object:
+    return manifest(
         plan.names.adapter_job,
         labels=backend_selector(plan),
         annotations={names.ANNOTATION_ADAPTERS: batch.id},
         spec={
             "backoffLimit": 0,
-            "activeDeadlineSeconds": plan.download_seconds,
+            "activeDeadlineSeconds": seconds,
             "ttlSecondsAfterFinished": _KEEP_FINISHED,
-            "template": job_template(plan, with_reserve(with_one_volume_per_claim(pod), plan)),
+            "template": template,
         },
     )
-    return customized_job(job, plan, node=plan.node)
 
 
 def _order(base: Base, batch: Batch, location: Location | None) -> AdapterOrder:

@@ -12,8 +12,9 @@ from noctaya_api.v1alpha1.llmservice_delivery import InlineSource
 
 from noctaya_operator.kube.objects import Object
 from noctaya_operator.kube.pods import template_of
-from noctaya_operator.plan.adapter_record import RECORD_KEY, decode_record
-from noctaya_operator.plan.adapters import OWN_DIRECTORY, AdapterPlan
+from noctaya_operator.plan.adapter_record import RECORD_KEY, AdapterRecord, decode_record
+from noctaya_operator.plan.adapters import OWN_DIRECTORY
+from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.hashes import short_hash
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import security
@@ -42,9 +43,9 @@ Mount = tuple[Object, Object]
 """A volume, and its entry in a container."""
 
 
-def render_adapter_record(plan: ServicePlan, adapters: AdapterPlan) -> Object:
+def render_adapter_record(plan: FrontendPlan, record: AdapterRecord) -> Object:
     """Render the ConfigMap with the record, and with the list of folders for each kind of replica."""
-    text = adapters.record.text
+    text = record.text
     data = {RECORD_KEY: text, **_orders(text)}
     return manifest(plan.names.adapter_record, labels=backend_selector(plan), data=data)
 
@@ -102,7 +103,7 @@ def checks_on_any_node(job: Object) -> bool:
     return fetches_adapters(job) and not any("persistentVolumeClaim" in volume for volume in volumes)
 
 
-def adapter_agent(plan: ServicePlan, args: Iterable[str], mounts: Iterable[Mount]) -> Object:
+def adapter_agent(plan: FrontendPlan, args: Iterable[str], mounts: Iterable[Mount]) -> Object:
     """Render a container that runs the agent's `adapters`."""
     container = agent_container(plan, names.CONTAINER_PREWARM, ["adapters", *args], own_resources("transfer"))
     return container | {"volumeMounts": [mount for _, mount in mounts]}

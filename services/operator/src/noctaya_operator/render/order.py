@@ -150,7 +150,7 @@ def _engine_objects(plan: ServicePlan, *, prune: bool) -> dict[ObjectRef, Object
     if plan.cache is not None and plan.cache.access_mode is not None:
         objects[names.cache_claim] = render_claim(plan, plan.cache)
     if plan.adapters is not None:
-        objects[names.adapter_record] = render_adapter_record(plan, plan.adapters)
+        objects[names.adapter_record] = render_adapter_record(plan, plan.adapters.record)
     if plan.device_claim is not None:
         objects[plan.device_claim.template] = render_claim_template(plan, plan.device_claim)
     if plan.prewarm is not None:
@@ -173,7 +173,7 @@ def customized(obj: Object, defaults: Defaults, templates: PodTemplates) -> Obje
     return with_pod_templates(with_platform_users(obj) if defaults.platform_users else obj, templates)
 
 
-def customized_job(job: Object, plan: ServicePlan, *, node: str | None = None) -> Object:
+def customized_job(job: Object, plan: FrontendPlan, *, node: str | None = None) -> Object:
     """The same for a Job outside `render_all`, with `spec.commonMetadata`. `node` has its cache."""
     job = customized(job, plan.defaults, plan.pod_templates)
     if node:

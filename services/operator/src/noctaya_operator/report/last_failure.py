@@ -12,7 +12,7 @@ from noctaya_api.v1alpha1.llmservice_status import EngineFailure
 
 from noctaya_operator.cluster.crashes import failed_to_start
 from noctaya_operator.cluster.symptoms import RESTARTS
-from noctaya_operator.facts.facts import Facts
+from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.intent.repair import with_log
 from noctaya_operator.kube.objects import Object, condition_of, key_of, time_of
 from noctaya_operator.kube.pods import container_runs, container_status, is_ready
@@ -37,7 +37,7 @@ def last_failure(
     return before
 
 
-def shown_repair(facts: Facts, repair: RepairStatus | None) -> RepairStatus | None:
+def shown_repair(facts: FrontendFacts, repair: RepairStatus | None) -> RepairStatus | None:
     """Make `status.repair` from the record, which lacks the log of the engine that was replaced."""
     if repair is None or repair.replaced is None:
         return repair

@@ -86,6 +86,7 @@ TIME_TO_GO_BACK: Final = 15.0
 """Seconds after a rollback in which the failed Pod goes, and its Deployment stops reporting it."""
 STUCK_AFTER: Final = timedelta(seconds=30)
 """A Pod that outlasts its grace period by this much may never go, as on a lost node."""
+_WITHDRAWN: Final = "the model is stopped until its owner corrects an edit that is refused"
 _TRYING: Final = "a new revision of the model is starting"
 _REPAIRING: Final = "the model has failed to start, and is being repaired"
 _REPLACING: Final = "the model has stopped answering, and its engine is being replaced"
@@ -157,7 +158,9 @@ def _failures(
     lasted = facts.age(degraded.last_transition_time) if degraded else 0.0
     delay = 0.0 if outcome.hopeless else FAILURE_DELAY - lasted
 
-    if override.asleep:
+    if facts.plan.withdrawn:
+        yield _WITHDRAWN, 0.0
+    elif override.asleep:
         # Requests wait for the end of a sleep if that comes before their timeout.
         timeout = timedelta(seconds=facts.plan.scaling.activation_timeout.seconds)
         if override.asleep_until is None or override.asleep_until - facts.now > timeout:
@@ -185,6 +188,8 @@ def _reasons_to_wait(
     """List the notices that tell clients why they wait. The upper one wins."""
     override = facts.plan.override
     turns = outcome.judgment.turns
+    if facts.plan.withdrawn and outcome.scaled_object is not None:
+        yield _notice(_WITHDRAWN, None, state=names.NOTICE_FAILED)
     if override.asleep:
         yield _notice(override.asleep_message, override.asleep_until, state=names.NOTICE_ASLEEP)
     if outcome.held:

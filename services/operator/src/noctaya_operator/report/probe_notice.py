@@ -9,7 +9,7 @@ from noctaya_api.messages.turns import STALE_SECONDS
 from noctaya_core.examination import to_close
 
 from noctaya_operator.facts.facts import Facts, FrontendFacts
-from noctaya_operator.facts.suspects import closed_replicas, sent_notices
+from noctaya_operator.facts.suspects import sent_notices
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.start import time_to_answer
 from noctaya_operator.kube.objects import uid_of
@@ -23,14 +23,9 @@ _EMPTY: Final = ProbeNotice()
 
 def probe_notice(facts: FrontendFacts, judgment: Judgment) -> ProbeNotice | None:
     """Make the notice; None if gateways may use every replica and have nothing to find out."""
-    if isinstance(facts, Facts):
-        of_update = _of_update(facts, judgment)
-        closed = to_close(judgment.cases)
-    else:
-        # The pass of a refused service doesn't know which revision runs.
-        of_update = next(sent_notices(facts), None)
-        closed = closed_replicas(facts)
-    notice = (of_update or _EMPTY).model_copy(update={"closed": closed})
+    # The pass of a refused service doesn't know which revision runs.
+    of_update = _of_update(facts, judgment) if isinstance(facts, Facts) else next(sent_notices(facts), None)
+    notice = (of_update or _EMPTY).model_copy(update={"closed": to_close(judgment.cases)})
     return None if notice == _EMPTY else notice
 
 

@@ -18,6 +18,7 @@ from noctaya_api.conditions import (
     ObservationReason,
     Phase,
     Reason,
+    RefusalReason,
     StepReason,
 )
 from noctaya_api.keep import time_text
@@ -159,16 +160,38 @@ def succeeded(facts: Facts, outcome: Outcome) -> LLMServiceStatus:
 
 def refused(facts: FrontendFacts, outcome: Outcome, error: PlanError | StepFailed) -> LLMServiceStatus:
     """The status after a step that can't be done. The last known facts about the engine stay."""
-    verdicts = _failure(error.reason, str(error))
+    message = "; ".join((str(error), *_beside_the_refusal(facts, outcome)))
+    verdicts = _failure(error.reason, message)
     fields: Object = {"observed_generation": generation_of(facts.service)}
     if isinstance(error, KedaAbsent) and error.ready:
         verdicts[ConditionType.READY] = _available(error.ready)
         url = names.endpoint_url(facts.names.service, facts.names.namespace)
         fields |= {"phase": Phase.READY, "resolved_runtime": error.runtime, "endpoint_url": url}
+    if facts.plan.withdrawn:
+        verdicts[ConditionType.READY] = Verdict(False, RefusalReason.ACCESS_WITHDRAWN, message)
+        fields |= {"phase": Phase.DEGRADED}
+    if outcome.orders.repair is not None:
+        fields |= {"repair": shown_repair(facts, outcome.orders.repair)}
+    if outcome.backend.ready:
+        fields |= {"failed_start": None}
     if facts.scaled_object is not None and error.reason not in _OF_THE_SCALED_OBJECT:
         applied = Verdict(True, Reason.SCALED_OBJECT_APPLIED, "the ScaledObject is applied")
         verdicts[ConditionType.AUTOSCALING_READY] = applied
     return _with_frontend(_amended(facts.service, verdicts, facts.now, **fields), facts, outcome)
+
+
+def _beside_the_refusal(facts: FrontendFacts, outcome: Outcome) -> Iterator[str]:
+    """List what else keeps a refused service from answering as its owner expects."""
+    if (setting := facts.plan.withdrawn) and outcome.scaled_object is None:
+        yield f"{setting} has changed, but the engine keeps its former access, since KEDA can't stop it"
+    elif setting:
+        yield f"{setting} has changed, so the engine is stopped rather than keep its former access"
+    elif outcome.finding.hard:
+        yield f"the engine fails too: {outcome.finding.message}"
+    elif outcome.held and outcome.job is JobState.FAILED:
+        yield f"the Job {facts.names.prewarm_job.key.name}, which downloads the weights, has failed too"
+    elif not outcome.backend.ready and (failure := in_force(facts.status.failed_start)):
+        yield f"the last start failed too: {failure.message}"
 
 
 def _with_frontend(status: LLMServiceStatus, facts: FrontendFacts, outcome: Outcome) -> LLMServiceStatus:

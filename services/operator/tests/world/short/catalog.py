@@ -336,6 +336,7 @@ _ACCESS = [
             "trust withdrawn by a refused edit",
             service(_REFUSED | {"runtime.argsOverride": None}),
             cause="none",
+            unanswered=_NO_WAY_BACK,
         )
     ),
     Incident(

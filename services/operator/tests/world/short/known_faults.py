@@ -46,24 +46,6 @@ KNOWN_FAULTS = [
         [_UNANSWERED],
     ),
     KnownFault(
-        "While a spec is refused, new Pods keep the access that it withdraws.",
-        ["access: trust withdrawn by a refused edit, asleep"],
-        ["3. a new Pod has access that was withdrawn"],
-    ),
-    KnownFault(
-        "While a spec is refused, the adapters that it removes stay on the disk.",
-        ["adapters: adapter removed by a refused edit, asleep"],
-        ["5. adapters are left on a disk"],
-    ),
-    KnownFault(
-        "While a spec is refused, the status names only that, and not an earlier edit's missing image.",
-        [
-            "Replace: missing image + new weights without consent, asleep",
-            "Replace: missing image + reserved field, asleep",
-        ],
-        ["4. the status doesn't name the cause"],
-    ),
-    KnownFault(
         "After one unlucky start, a good update of a model that never sleeps waits for a second GPU.",
         ["always awake: update whose first start fails, awake"],
         ["2. a good update is given up", "15. the status stays red", "15. a good edit doesn't arrive"],

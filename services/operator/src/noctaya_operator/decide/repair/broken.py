@@ -17,10 +17,10 @@ from noctaya_core.replacement import describe_replacement, pause_left
 
 from noctaya_operator.decide.repair import check
 from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
-from noctaya_operator.facts.facts import Facts
+from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.facts.suspects import is_at
 from noctaya_operator.judge.diagnosis import Blame, Suspect
-from noctaya_operator.judge.examination import BrokenReplica, last_to_answer
+from noctaya_operator.judge.examination import BrokenReplica, last_to_answer, replica_set_of
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.lost_node import has_other_node
 from noctaya_operator.judge.probe import Proof
@@ -30,7 +30,6 @@ from noctaya_operator.kube.objects import (
     deleting,
     key_of,
     metadata_of,
-    owner_references_of,
 )
 from noctaya_operator.kube.pods import node_of
 from noctaya_operator.kube.resources import PODS
@@ -57,7 +56,7 @@ def blame_of_broken(judgment: Judgment) -> Blame | None:
 def step_for(pod: Object, repair: RepairStatus, facts: Facts) -> RepairStep | None:
     """Choose the step for a broken replica; None during a pause. The steps never run out."""
     last = repair.replaced
-    if last is None or not _came_after(pod, last):
+    if last is None or not came_after(pod, last):
         return RepairStep.POD
     # While an update is tried, the plan's cache and template may not be this Pod's.
     tried = set(RepairStep) if facts.can_roll_back else set(repair.steps)
@@ -74,10 +73,10 @@ def step_for(pod: Object, repair: RepairStatus, facts: Facts) -> RepairStep | No
     return RepairStep.NODE if blames_node and may_move else RepairStep.POD
 
 
-def record_of(broken: BrokenReplica, last: ReplacedEngine | None, facts: Facts) -> ReplacedEngine:
+def record_of(broken: BrokenReplica, last: ReplacedEngine | None, facts: FrontendFacts) -> ReplacedEngine:
     """Describe a replacement. Replicas that went bad together count once."""
     name = key_of(broken.pod).name
-    count = 1 if last is None else last.count + _came_after(broken.pod, last)
+    count = 1 if last is None else last.count + came_after(broken.pod, last)
     return ReplacedEngine(
         pod=name,
         time=time_text(facts.now),
@@ -111,12 +110,14 @@ def remember_answer(facts: Facts, judgment: Judgment) -> Iterator[Write]:
     """Yield the patch which records that a custom engine understands the probe."""
     if facts.plan.runtime.spec.family is not Family.CUSTOM or not facts.backend_pods:
         return
-    newest = _replica_set(min(facts.backend_pods, key=facts.age_of))
+    newest = replica_set_of(min(facts.backend_pods, key=facts.age_of))
     # Just after an edit, the Pods are still those of the recorded revision.
     revision, replica_set = last_to_answer(facts)
     if revision == facts.revision or replica_set == newest:
         return
-    if any(_has_answered(pod, facts, judgment) for pod in facts.backend_pods if _replica_set(pod) == newest):
+    if any(
+        _has_answered(pod, facts, judgment) for pod in facts.backend_pods if replica_set_of(pod) == newest
+    ):
         patch = {"metadata": {"annotations": {names.ANNOTATION_ANSWERED_PROBE: f"{facts.revision} {newest}"}}}
         step = StepReason.APPLY_BACKEND_SERVICE
         yield Write(Verb.PATCH, facts.names.backend_service, step, patch, optional=True)
@@ -130,14 +131,10 @@ def _has_answered(pod: Object, facts: Facts, judgment: Judgment) -> bool:
     return any(is_at(pod, address) for report in reports for address in report.answered_probe)
 
 
-def _replica_set(pod: Object) -> str:
-    return next((str(owner.get("name")) for owner in owner_references_of(pod)), "")
-
-
 def _is_recorded(pod: Object, repair: RepairStatus | None) -> bool:
     return repair is not None and repair.replaced is not None and repair.replaced.pod == key_of(pod).name
 
 
-def _came_after(pod: Object, last: ReplacedEngine) -> bool:
+def came_after(pod: Object, last: ReplacedEngine) -> bool:
     """Tell whether a replica has turned ready since a replacement, which has therefore not helped."""
     return changed_at(pod, "Ready") >= datetime.fromisoformat(last.time).timestamp()

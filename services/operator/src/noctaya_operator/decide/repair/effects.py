@@ -18,7 +18,7 @@ from noctaya_operator.decide.repair.broken import blame_of_broken, remember_answ
 from noctaya_operator.decide.repair.retry import is_retrying
 from noctaya_operator.decide.repair.steps import AVOID_FOR, witnesses
 from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
-from noctaya_operator.facts.facts import Facts
+from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.intent.repair import is_checking, stored_repair
 from noctaya_operator.judge.diagnosis import Suspect, blame_among
 from noctaya_operator.judge.judgment import Judgment
@@ -40,7 +40,7 @@ _OF_A_FAILED_START: Final = frozenset(
 )
 
 
-def remember_repair(facts: Facts, repair: RepairStatus | None) -> Iterator[Write]:
+def remember_repair(facts: FrontendFacts, repair: RepairStatus | None) -> Iterator[Write]:
     """Yield the patch that brings the record up to date."""
     if repair is not None and repair != stored_repair(facts):
         patch = {"metadata": {"annotations": {names.ANNOTATION_REPAIR: json.dumps(repair.manifest())}}}
