@@ -124,12 +124,6 @@ class Reason(StrEnum):
     WAITING_FOR_DEVICE = "WaitingForDevice"
 
 
-class RefusalReason(StrEnum):
-    """Reasons of `Ready` for a service whose spec is refused. `Degraded` has the step that refuses."""
-
-    ACCESS_WITHDRAWN = "AccessWithdrawn"
-
-
 class KeepReason(StrEnum):
     """Reasons of `Kept`; `Asleep` is one of `Ready` too."""
 
@@ -224,6 +218,8 @@ class StepReason(StrEnum):
     # Not in the v0.4 alpha: the object itself can't be read, or its names belong to somebody else
     INVALID_SPEC = "InvalidSpec"
     NAME_CONFLICT = "NameConflict"
+    # Only of `Ready`: a refusal has stopped the engine, and `Degraded` has its step
+    ACCESS_WITHDRAWN = "AccessWithdrawn"
     # Planning
     RUNTIME_RESOLUTION = "RuntimeResolution"
     UNSUPPORTED_VENDOR = "UnsupportedVendor"

@@ -346,6 +346,10 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "An object that this service does not own has a name that it needs.",
         "If the object in the message is being deleted, wait. Otherwise remove it, or rename the service.",
     ),
+    StepReason.ACCESS_WITHDRAWN: Remedy(
+        "The spec is refused, and it or its runtime takes access from the engine. So the engine is stopped.",
+        "Correct the mistake that the message names, or undo the change of access.",
+    ),
     StepReason.RUNTIME_RESOLUTION: Remedy(
         "No InferenceRuntime fits `spec.runtime`, or two fit equally well.",
         "Check `kubectl get inferenceruntimes`. Create one, or choose one with `spec.runtime.name`.",

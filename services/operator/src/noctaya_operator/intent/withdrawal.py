@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.conditions import RefusalReason
+from noctaya_api.conditions import StepReason
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.llmservice import LLMServiceSpec, RuntimeRef
 from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
@@ -76,7 +76,7 @@ def withdrawn_access(watched: Watched, runtimes: Sequence[InferenceRuntime]) -> 
 
 def was_withdrawn(watched: Watched) -> bool:
     """Tell whether the last pass has stopped the engine for its access."""
-    return any(each.reason == RefusalReason.ACCESS_WITHDRAWN for each in watched.status.conditions)
+    return any(each.reason == StepReason.ACCESS_WITHDRAWN for each in watched.status.conditions)
 
 
 def _selected(spec: Mapping[str, Any], runtimes: Sequence[InferenceRuntime]) -> InferenceRuntime | None:

@@ -18,7 +18,6 @@ from noctaya_api.conditions import (
     ObservationReason,
     Phase,
     Reason,
-    RefusalReason,
     StepReason,
 )
 from noctaya_api.keep import time_text
@@ -168,7 +167,7 @@ def refused(facts: FrontendFacts, outcome: Outcome, error: PlanError | StepFaile
         url = names.endpoint_url(facts.names.service, facts.names.namespace)
         fields |= {"phase": Phase.READY, "resolved_runtime": error.runtime, "endpoint_url": url}
     if facts.plan.withdrawn:
-        verdicts[ConditionType.READY] = Verdict(False, RefusalReason.ACCESS_WITHDRAWN, message)
+        verdicts[ConditionType.READY] = Verdict(False, StepReason.ACCESS_WITHDRAWN, message)
         fields |= {"phase": Phase.DEGRADED}
     if outcome.orders.repair is not None:
         fields |= {"repair": shown_repair(facts, outcome.orders.repair)}
