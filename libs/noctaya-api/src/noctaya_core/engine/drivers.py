@@ -4,7 +4,7 @@ An image on NVIDIA's base images demands the driver of its own CUDA release. Onl
 Other cards may have an older driver, by the image's libraries for forward compatibility. A program from pip
 makes no such demand, so on every card it needs what the other cards need.
 
-The manual has the same table, in docs/reference/engines.md.
+The manual has the same table, on its page about engines.
 """
 
 import re
