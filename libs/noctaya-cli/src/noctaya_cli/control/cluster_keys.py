@@ -180,7 +180,7 @@ class ClusterKeys:
             return matches[0]
         where = f"namespace {self._namespace}"
         if not objects:
-            others = [
+            others: list[str] = [
                 f"Pod {each.pod} still accepts the keys in entry {each.ref.key} of Secret {each.ref.name}, "
                 "so edit them there"
                 for each in key_readers(self._cluster, self._namespace)

@@ -86,9 +86,8 @@ def _selected(spec: Mapping[str, Any], runtimes: Sequence[InferenceRuntime]) -> 
             {name: given[name] for name in given.keys() & {"name", "selector"}}
         )
         fields: Object = {"runtime": wanted}
-        return select_runtime(
-            LLMService.model_construct(spec=LLMServiceSpec.model_construct(**fields)), runtimes
-        )
+        service: Object = {"spec": LLMServiceSpec.model_construct(**fields)}
+        return select_runtime(LLMService.model_construct(**service), runtimes)
     return None
 
 

@@ -1,8 +1,8 @@
 """Everything that is decided about one service, once, before anything is rendered or written.
 
 `plan_service` is pure and raises `PlanError` for whatever can't work, in the order of the step reasons of the
-contract; so renderers never fail, and a service that can't be rendered as a whole changes neither its engine
-nor its weights. Its frontend goes on by `plan.refused`.
+contract; so renderers never fail, and a service that can't be rendered as a whole changes neither its Pod
+template nor its weights. Its frontend goes on by `plan.refused`.
 """
 
 from __future__ import annotations

@@ -45,7 +45,7 @@ def remove_adapters(facts: FrontendFacts) -> tuple[Sequence[Write], float | None
 
     due = deletion_time(base, (), facts.now)
     if due is None or due > facts.now:
-        return (), due and (due - facts.now).total_seconds()
+        return (), None if due is None else (due - facts.now).total_seconds()
     ref, batch = facts.names.adapter_job, Batch(base=launch.base, since=due)
     job = job_of(batch, facts)
     if job is not None and job_state(job) in {JobState.COMPLETE, JobState.FAILED}:
