@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Key, Object
+from noctaya_operator.kube.resources import NODES
 from test_spread import HOST_PATH, PREWARMED, deploy, two_nodes
 from world import Node, World, simulated
 
@@ -72,3 +73,41 @@ async def test_a_model_that_waits_for_its_turn_names_a_node_that_joined_later() 
         assert world.status()["podWait"]["freeNode"] == "b"
         for answer in answers:
             assert (await answer).ok
+
+
+@pytest.mark.parametrize("copies", [1, 2])
+@simulated
+async def test_a_late_device_plugin_is_named_and_no_copy_is_advised(copies: int) -> None:
+    async with two_nodes(storage="local") as world:
+        await deploy(world, "chat", cache=PREWARMED | {"maxCopies": copies})
+        await world.settle(1800)
+        node = world.state.nodes["a"]
+        node.gpus = 0
+        world.state.update(NODES, Key("", "a"), status={"allocatable": _without_gpus(world, "a")})
+        wait = await wait_of_a_start(world)
+        assert wait["cause"] == "DevicePluginDown"
+        assert "node a has no allocatable nvidia.com/gpu" in wait["message"]
+        assert "maxCopies" not in wait["message"]
+
+
+def _without_gpus(world: World, node: str) -> Object:
+    stored = world.state.get(NODES, "", node)
+    assert stored is not None
+    return stored["status"]["allocatable"] | {"nvidia.com/gpu": "0"}
+
+
+@simulated
+async def test_a_drain_names_the_cache_and_what_the_other_node_lacks() -> None:
+    async with World([Node("a")], storage="local") as world:
+        await deploy(world, "chat", cache=PREWARMED | {"maxCopies": 2}, resources={"cpu": "4"})
+        world.add_node(Node("b", cpu="2"))
+        world.drain("a")
+        answer = world.ask()
+        await world.settle(40)
+        status = world.status()
+        assert status["podWait"]["cause"] == "Unschedulable"
+        assert "cache is on node a, and node a is cordoned; elsewhere" in status["podWait"]["message"]
+        assert "a copy on another node would not help: it needs 4 of cpu" in status["turn"]["message"]
+        assert "tolerations" not in status["turn"]["message"]
+        world.uncordon("a")
+        assert (await answer).ok

@@ -117,6 +117,7 @@ class Reason(StrEnum):
     PREWARMING = "Prewarming"
     SCALER_NOT_READY = "ScalerNotReady"
     SCALED_OBJECT_NOT_READY = "ScaledObjectNotReady"
+    KEDA_OPERATOR_DOWN = "KedaOperatorDown"
     SCALED_OBJECT_PAUSED = "ScaledObjectPaused"
     HPA_NOT_READY = "HorizontalPodAutoscalerNotReady"
     FALLBACK_METRIC = "FallbackMetric"
@@ -298,6 +299,11 @@ class EventReason(StrEnum):
     WEIGHTS_CHANGED = "WeightsChanged"
     VARIANT_READY = "VariantReady"
     VARIANT_FAILED = "VariantFailed"
+    COPY_STARTED = "CopyStarted"
+    COPY_COMPLETED = "CopyCompleted"
+    COPY_FAILED = "CopyFailed"
+    COPY_MOUNTED = "CopyMounted"
+    COPY_DELETED = "CopyDeleted"
 
 
 class EventAction(StrEnum):
@@ -314,3 +320,4 @@ class EventAction(StrEnum):
     TAKE_TURNS = "TakeTurns"
     REPAIR = "Repair"
     OBSERVE_VARIANTS = "ObserveVariants"
+    COPY_CACHE = "CopyCache"

@@ -54,6 +54,7 @@ from noctaya_cli.models.file.remote import read_remote_key
 from noctaya_cli.models.file.sources import EntryModels, Located, command_problem, run_path
 from noctaya_cli.models.on_disk.adapters import adapter_at
 from noctaya_cli.planner.arguments import check_arguments, masked
+from noctaya_cli.planner.cache_copies import copy_doubts
 from noctaya_cli.planner.spec import ModelSpec, entry_spec
 from noctaya_cli.text.status_text import schedule_lines
 
@@ -105,6 +106,7 @@ def _validate_entry(file: ModelsFile, entry: Entry, models: list[Located], fores
     words = f" -- {shlex.join(spec.engine_args)}" if spec.engine_args else ""
     summary += (f"{each.name}: {each.label}{words}" for each in models)
     doubts = dict.fromkeys(doubt for each in models for doubt in foresight.doubts(spec, each))
+    doubts |= dict.fromkeys(copy_doubts(spec.taking(entry.settings, {"cache_copies"})))
     summary += (f"warning: {entry.place}: {entry.name}: {doubt}" for doubt in doubts)
     if spec.min_replicas or spec.max_replicas > 1:
         summary.append(f"  replicas: {spec.min_replicas or 0} to {spec.max_replicas or 1}")

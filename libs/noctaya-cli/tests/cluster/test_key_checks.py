@@ -193,3 +193,17 @@ def test_retained_keys_are_said_without_the_right_to_list_policies(
 def test_without_keys_no_policy_is_read(api: FakeApi, cluster: Cluster) -> None:
     assert findings(cluster) == []
     assert ("GET", POLICIES) not in api.seen
+
+
+@pytest.mark.usefixtures("service")
+@pytest.mark.parametrize("is_ours", [True, False])
+def test_the_operators_rule_for_monitoring_is_named_and_is_no_warning(
+    api: FakeApi, cluster: Cluster, is_ours: bool
+) -> None:
+    monitoring = {"namespaceSelector": {"matchLabels": {names.LABEL_MONITORING_ACCESS: "true"}}}
+    stored = policy({"from": [GATEWAYS]}, {"from": [monitoring]})
+    stored["metadata"]["labels"] = {names.LABEL_MANAGED_BY: names.MANAGED_BY if is_ours else "Helm"}
+    api.collections[POLICIES] = [stored]
+    (found,) = findings(cluster)
+    assert found.level is (Level.GOOD if is_ours else Level.WARNING)
+    assert (names.LABEL_MONITORING_ACCESS in found.what) is is_ours

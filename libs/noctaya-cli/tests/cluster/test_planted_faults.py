@@ -128,7 +128,7 @@ FAULTS = {
             "✖ KedaNotListening (Gateway) demand is 1, no replica is there, and KEDA has no stream open",
             "→ Run `noctaya doctor`. If KEDA is running",
         ),
-        status="KedaNotListening: demand is 1, no replica is there, and KEDA has no stream open",
+        status="PartDown: a request waits, and there is no ready Pod of KEDA's operator keda/keda-operator",
     ),
     "bad image": Planted(
         fault=bad_image,
@@ -276,3 +276,18 @@ def test_with_an_aggregate_scaler_its_streams_count(api: FakeApi, told: Command)
     assert "Nothing is wrong." in told("explain", "chat")
     api.texts[objects.metrics_path(scaler, 9091)] = objects.metrics(streams=0)
     assert "KedaNotListening" in told("explain", "chat")
+
+
+@pytest.mark.parametrize("held", [0, 1])
+def test_an_operator_that_is_down_is_named_while_a_request_waits(
+    api: FakeApi, told: Command, held: int
+) -> None:
+    for deployment in api.collections[objects.DEPLOYMENTS]:
+        if "keda" not in deployment["metadata"]["name"]:
+            deployment["status"] = {}
+    api.texts[objects.metrics_path(objects.gateway_pod())] = objects.metrics(
+        demand=held, held=held, streams=1
+    )
+    assert ("no ready Pod of Noctaya's operator" in told("status")) == bool(held)
+    api.forbidden.add("/deployments")
+    assert "PartDown" not in told("status")

@@ -1,8 +1,11 @@
 """`deploy` with copies of a model's cache."""
 
+from pathlib import Path
+
 import pytest
 from noctaya_cli.cluster.access import SERVICES
 from noctaya_cli.nodes.node_pools import NODE_POOLS
+from noctaya_cli.validation import validate
 
 from .conftest import Deploy
 from .samples import gpu_node
@@ -104,3 +107,12 @@ def test_the_file_of_the_guide(api: Store, apply: Deploy) -> None:
     (models,) = pieces("gpu-nodes")
     apply(models)
     assert specs(api)["chat"]["cache"]["maxCopies"] == 2
+
+
+@pytest.mark.parametrize(("replicas", "warns"), [(1, False), (2, True)])
+def test_validate_warns_of_copies_that_deploy_refuses(tmp_path: Path, replicas: int, warns: bool) -> None:
+    file = tmp_path / "models.yaml"
+    file.write_text(f"models:\n  chat: {{source: hf://org/model, cacheCopies: 2, maxReplicas: {replicas}}}\n")
+    report = validate([file])
+    assert not report.problems
+    assert any("`cacheCopies` together with `maxReplicas`" in line for line in report.summary) is warns

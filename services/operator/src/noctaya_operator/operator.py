@@ -46,6 +46,7 @@ from noctaya_operator.observe.cache_nodes import CacheNodes
 from noctaya_operator.observe.caches import OURS, SHARED, WRITTEN, Caches, Removals
 from noctaya_operator.observe.catalogs import GatewayCatalog, RuntimeCatalog, RuntimeChanges
 from noctaya_operator.observe.claim_templates import ClaimTemplates
+from noctaya_operator.observe.keda_operator import KedaOperator
 from noctaya_operator.observe.key_files import OwnKeyFiles
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
@@ -145,6 +146,7 @@ class Operator:
         self._claim_templates = ClaimTemplates(
             client, self.caches.new_reflector(CLAIM_TEMPLATES, label_selector=OURS)
         )
+        self._keda = KedaOperator(self.caches, now)
         written = {kind: reflectors[kind] for kind in (*WRITTEN, *SHARED)}
         live = LiveObjects(client, written)
         objects = ObjectWriter(client, live, metrics=metrics)
@@ -200,6 +202,7 @@ class Operator:
             observer=Observer(
                 caches=self.caches,
                 live=live,
+                keda=self._keda,
                 claim_templates=self._claim_templates,
                 lookups=lookups,
                 lost_nodes=LostNodes(client),
@@ -248,6 +251,7 @@ class Operator:
             for reflector in self.caches.reflectors.values():
                 running.create_task(keep("reflector", reflector.run))
             running.create_task(keep("reflector", self._claim_templates.reflector.run_once_needed))
+            running.create_task(keep("reflector", self._keda.reflector.run_once_needed))
             running.create_task(keep("events", self.recorder.run), name="events")
 
     async def work(self, *, watched_until: datetime | None = None) -> None:
@@ -269,6 +273,7 @@ class Operator:
             runtime_catalog=self._catalog,
             gateway_catalog=self._shared.catalog,
         )
+        self._keda.subscribe(triggers.all_services)
         subscribe(self.caches, triggers)
         self._claim_templates.reflector.subscribe(triggers.owning_service)
         self._admission.subscribe(partial(triggers.under_rules, self.caches.reflectors[LLM_GATEWAYS].cache))

@@ -66,6 +66,15 @@ class Membership:
     """Seconds since a pass first found that the gateway can serve the joining service."""
 
 
+@dataclass(frozen=True)
+class KedaOutage:
+    """KEDA's operator has no ready Pod."""
+
+    deployment: str
+    since: datetime
+    """When this process first saw that."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Watched:
     """A service and its objects. The defaults describe a new one in a cluster with KEDA."""
@@ -83,6 +92,7 @@ class Watched:
     """None unless its cache has further claims."""
     hpa: Object | None = None
     keda_installed: bool = True
+    keda_outage: KedaOutage | None = None
     scaler_answers: bool = False
     """Whether a Pod behind the service's own scaler Service is ready."""
     storage_classes: Mapping[str, bool] | None = None

@@ -11,6 +11,7 @@ from noctaya_cli.nodes.storage import class_in_use
 from noctaya_cli.views.objects import Object, field, key_of
 
 OURS: Final = f"{names.LABEL_MANAGED_BY}={names.MANAGED_BY}"
+OPERATOR_COMPONENT: Final = "app.kubernetes.io/component=controller-manager"
 
 
 def path_of(obj: Object) -> str:
@@ -69,3 +70,20 @@ def find_condition(obj: Object, kind: str) -> Object:
     return next(
         (each for each in field(obj, "status").get("conditions") or () if each.get("type") == kind), {}
     )
+
+
+def find_operators(cluster: Reader) -> list[Object]:
+    """The operators' Deployments. The chart value `nameOverride` changes their label `name`."""
+    found = installed_deployments(cluster, OPERATOR_COMPONENT)
+    return [
+        each
+        for each in found
+        if "noctaya"
+        in map(field(each, "metadata", "labels").get, (names.LABEL_NAME, "app.kubernetes.io/part-of"))
+    ]
+
+
+def find_keda(cluster: Reader) -> list[Object]:
+    """List the Deployments of KEDA's operator, by its chart's label or by that of its plain manifests."""
+    found = installed_deployments(cluster, "app.kubernetes.io/name=keda-operator")
+    return found or installed_deployments(cluster, "app=keda-operator")

@@ -14,12 +14,11 @@ from functools import partial, reduce
 from operator import add, or_
 from typing import Final, TypeVar
 
-from noctaya_api import names
-
 from noctaya_cli.cluster.absent import NOT_INSTALLED, read_gateways
 from noctaya_cli.cluster.access import Reader, services_path
+from noctaya_cli.cluster.parts import scaler_pods, with_parts_down
 from noctaya_cli.cluster.pod_port import PodGateway
-from noctaya_cli.cluster.pods import ask_each, gateway_of, gateway_pods, gateways_of, is_ready, own_pods
+from noctaya_cli.cluster.pods import ask_each, gateway_of, gateway_pods, gateways_of, is_ready
 from noctaya_cli.errors import ClusterError, NotAllowed, NotThere, Unreachable
 from noctaya_cli.gateway_client import ACTIVITY, METRICS, SERVICES, Metrics, Page
 from noctaya_cli.views.demand import GatewayNumbers, LastRequest, Line, last_request
@@ -96,7 +95,7 @@ def ask_gateways(
             streams = _count_streams(cluster, service, own)
         seen = with_numbers(service, own, streams)
         found.append(replace(seen, last_request=last.get(service.key, LastRequest())))
-    return found
+    return with_parts_down(cluster, found)
 
 
 def numbers_of(metrics: Metrics) -> GatewayNumbers:
@@ -216,10 +215,7 @@ def _count_streams(cluster: Reader, service: ServiceView, numbers: GatewayNumber
 
     Behind an LLMGateway they are those of all its services. None when the scaler can't be asked.
     """
-    labels = f"{names.LABEL_SCALER}={service.name}"
-    if service.gateway:
-        labels = f"{names.LABEL_LLMGATEWAY}={service.gateway},{names.LABEL_SCALER}"
-    if not (scalers := own_pods(cluster, service.namespace, labels)):
+    if not (scalers := scaler_pods(cluster, service)):
         return 0 if service.gateway else numbers.streams
     answers = [_read(cluster, METRICS, pod) for pod in scalers if is_ready(pod)]
     heard = [answer.count(STREAMS) for answer in answers if answer is not None]

@@ -7,8 +7,8 @@ import yaml
 
 from noctaya_cli import __version__
 from noctaya_cli.cluster.access import Reader
-from noctaya_cli.cluster.objects import container
-from noctaya_cli.doctor.operator_checks import find_operators, flag_value
+from noctaya_cli.cluster.objects import container, find_operators
+from noctaya_cli.doctor.operator_checks import flag_value
 from noctaya_cli.doctor.setup_steps import LOAD_IMAGES
 from noctaya_cli.shipped import FILES
 from noctaya_cli.views.finding import Finding, warning

@@ -25,6 +25,7 @@ _STATES: Final[dict[str, str]] = {
 }
 _ISOLATE: Final = "Set spec.endpoint.isolateEngine: true."
 _NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
+_MONITORING: Final = {"namespaceSelector": {"matchLabels": {names.LABEL_MONITORING_ACCESS: "true"}}}
 _GATEWAY_LABELS: Final = frozenset({names.LABEL_GATEWAY, names.LABEL_LLMGATEWAY})
 
 
@@ -63,19 +64,22 @@ def check_isolation(cluster: Reader, services: list[Object], gateways: list[Obje
     policies, engines = read_policies(cluster), read_engines(cluster)
     bypassed: dict[tuple[str, str, str], list[str]] = defaultdict(list)
     isolated = 0
+    admitted = "gateways"
     for service in keyed:
         (namespace, name), key = key_of(service), path_of(service)
         if key not in engines:
             continue
         if (bypass := _bypass(service, engines[key], policies[namespace])) is None:
             isolated += 1
+            if _admits_monitoring(engines[key], policies[namespace]):
+                admitted = f"gateways, and namespaces with the label {names.LABEL_MONITORING_ACCESS},"
         else:
             bypassed[namespace, *bypass].append(name)
     for (namespace, cause, remedy), found in bypassed.items():
         yield warning(AREA, f"{namespace}/{listed(found)}: {cause}", remedy=remedy)
     if isolated:
         yield good(
-            AREA, f"NetworkPolicies admit only gateways to {isolated} of {len(keyed)} engines with keys"
+            AREA, f"NetworkPolicies admit only {admitted} to {isolated} of {len(keyed)} engines with keys"
         )
 
 
@@ -137,9 +141,25 @@ def admits_others(policy: Object, pod: Object) -> bool:
         # An absent or empty list means every port, and every peer.
         if rule.get("ports") and not any(_covers(entry, port) for entry in rule["ports"] for port in ports):
             continue
+        if _is_our_monitoring_rule(policy, rule):
+            continue
         if not rule.get("from") or not all(_only_gateways(peer, namespace) for peer in rule["from"]):
             return True
     return False
+
+
+def _admits_monitoring(pod: Object, policies: Iterable[Object]) -> bool:
+    return any(
+        _is_our_monitoring_rule(policy, rule)
+        for policy in ingress_policies(pod, policies)
+        for rule in field(policy, "spec").get("ingress") or ()
+    )
+
+
+def _is_our_monitoring_rule(policy: Object, rule: Object) -> bool:
+    """Whether this is the operator's rule for an engine with adapters, which its owner can't narrow."""
+    is_ours = field(policy, "metadata", "labels").get(names.LABEL_MANAGED_BY) == names.MANAGED_BY
+    return is_ours and rule == {"from": [_MONITORING]}
 
 
 def _selects(selector: Object, labels: Mapping[str, str]) -> bool:

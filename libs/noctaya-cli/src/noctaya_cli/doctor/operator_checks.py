@@ -17,7 +17,7 @@ from noctaya_core.cluster.pull_failure import (
 
 from noctaya_cli import __version__
 from noctaya_cli.cluster.access import Reader, core_path
-from noctaya_cli.cluster.objects import container, installed_deployments
+from noctaya_cli.cluster.objects import OPERATOR_COMPONENT, container, find_operators
 from noctaya_cli.doctor.setup_steps import LOAD_IMAGES, ONE_OPERATOR
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.shipped import operator_install
@@ -30,8 +30,6 @@ from noctaya_cli.views.finding import (
 )
 from noctaya_cli.views.objects import Object, field, key_of
 
-_COMPONENT: Final = "app.kubernetes.io/component=controller-manager"
-_NAME_LABEL: Final = "app.kubernetes.io/name"
 STALE_LEASE: Final = 30.0
 """Seconds; twice the Lease's duration, so that a hand-over is not taken for an outage."""
 _ELECTING: Final = warning(
@@ -39,16 +37,6 @@ _ELECTING: Final = warning(
     "the operator has just started, and none of its Pods leads yet",
     remedy="Run `noctaya doctor` again in half a minute.",
 )
-
-
-def find_operators(cluster: Reader) -> list[Object]:
-    """The operators' Deployments. The chart value `nameOverride` changes their label `name`."""
-    found = installed_deployments(cluster, _COMPONENT)
-    return [
-        each
-        for each in found
-        if "noctaya" in map(field(each, "metadata", "labels").get, (_NAME_LABEL, "app.kubernetes.io/part-of"))
-    ]
 
 
 def flag_value(operator: Object, flag: str) -> str:
@@ -152,7 +140,8 @@ def _lease(cluster: Reader, namespace: str, *, remedy: str, now: datetime) -> It
 
 def _selector(operator: Object) -> str:
     """The label selector of an operator's Pods."""
-    return f"{_COMPONENT},{_NAME_LABEL}={field(operator, 'metadata', 'labels').get(_NAME_LABEL)}"
+    name = field(operator, "metadata", "labels").get(names.LABEL_NAME)
+    return f"{OPERATOR_COMPONENT},{names.LABEL_NAME}={name}"
 
 
 def image_remedy(missing: str) -> str:

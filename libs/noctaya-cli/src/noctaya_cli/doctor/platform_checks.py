@@ -15,7 +15,7 @@ from noctaya_cli.cluster.objects import (
     condition,
     container,
     find_condition,
-    installed_deployments,
+    find_keda,
     path_of,
     wanted_class,
 )
@@ -81,8 +81,7 @@ def check_keda(cluster: Reader, services: list[Object]) -> Iterator[Finding]:
     except NotThere:
         yield _missing_keda(cluster)
         return
-    operators = installed_deployments(cluster, "app.kubernetes.io/name=keda-operator")
-    operators = operators or installed_deployments(cluster, "app=keda-operator")
+    operators = find_keda(cluster)
     if not operators:
         yield warning(
             "keda",

@@ -20,13 +20,9 @@ from noctaya_core.cluster.operator_rights import (
 )
 
 from noctaya_cli.cluster.access import Reader, services_path
+from noctaya_cli.cluster.objects import find_operators
 from noctaya_cli.doctor.device_checks import demands_of, read_runtimes
-from noctaya_cli.doctor.operator_checks import (
-    elects_leader,
-    find_operators,
-    flag_value,
-    lease_namespace,
-)
+from noctaya_cli.doctor.operator_checks import elects_leader, flag_value, lease_namespace
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.finding import Finding, good, problem, warning

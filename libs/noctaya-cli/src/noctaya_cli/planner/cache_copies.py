@@ -49,6 +49,16 @@ def copy_notes(
         )
 
 
+def copy_doubts(spec: ModelSpec) -> Iterator[str]:
+    """Say why `deploy` would refuse a model's copies, as far as that needs no cluster."""
+    if spec.cache_copies < 2:
+        return
+    if spec.max_replicas > 1:
+        yield "`deploy` refuses `cacheCopies` together with `maxReplicas` above 1; set one of them to 1"
+    elif spec.uri.lower().startswith("pvc://"):
+        yield "`deploy` refuses `cacheCopies` for a pvc:// source, which has no cache; set it to 1"
+
+
 def _obstacle(spec: ModelSpec, cache: Object) -> str:
     """Say why a cache can't have copies; empty if it can."""
     strategy = cache.get("strategy", CacheStrategy.NODE_LOCAL_PVC)

@@ -41,6 +41,7 @@ class CommandReason(StrEnum):
     REMOTE_FAILED = "RemoteFailed"
     REMOTE_REFUSED = "RemoteRefused"
     FALLBACK_FAILED = "FallbackFailed"
+    PART_DOWN = "PartDown"
 
 
 QUEUE_FULL: Final = CommandReason.QUEUE_FULL
@@ -89,6 +90,10 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "KEDA can't use the ScaledObject.",
         "Usually KEDA can't reach SERVICE-scaler on port 9090. Check for a NetworkPolicy, mTLS on one side "
         "only, or an expired certificate.",
+    ),
+    Reason.KEDA_OPERATOR_DOWN: Remedy(
+        "KEDA's operator is down, so no model starts or stops. Requests wait until `activationTimeout`.",
+        "Run `noctaya doctor`, and look at the Deployment that the message names.",
     ),
     Reason.SCALED_OBJECT_PAUSED: Remedy(
         "The ScaledObject was paused outside Noctaya, so the service does not scale.",
@@ -427,6 +432,10 @@ REMEDIES: Final[dict[str, Remedy]] = {
         "KEDA is not connected to the scaler, so cold starts are delayed or never happen.",
         "Run `noctaya doctor`. If KEDA is running, check for a NetworkPolicy on port 9090 or mTLS on one "
         "side only.",
+    ),
+    CommandReason.PART_DOWN: Remedy(
+        "A request waits while KEDA's operator, Noctaya's operator or the model's scaler is down.",
+        "Run `noctaya doctor`, and look at the Deployment that the message names.",
     ),
     CERTIFICATE: Remedy(
         "KEDA rejects the scaler's certificate, so no replica starts.",

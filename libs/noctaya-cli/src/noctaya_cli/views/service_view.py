@@ -65,7 +65,9 @@ from noctaya_cli.views.waterfall import age
 
 FORESEEN: Final = "Pod would be refused"
 """The operator's words for a refusal that only its dry run has met."""
-_HOLD_UP_A_START: Final = frozenset({ObservationReason.SCHEDULING_DELAYED, CommandReason.KEDA_NOT_LISTENING})
+_HOLD_UP_A_START: Final = frozenset(
+    {ObservationReason.SCHEDULING_DELAYED, CommandReason.KEDA_NOT_LISTENING, Reason.KEDA_OPERATOR_DOWN}
+)
 DELETING: Final = "Deleting"
 """In place of the phase of an object that is being deleted."""
 _REFUSALS: Final = frozenset(StepReason) - {StepReason.PREWARM_FAILED}

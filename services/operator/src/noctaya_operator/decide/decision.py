@@ -56,7 +56,7 @@ from noctaya_operator.decide.writes import Write, delete_if_ours, needs_dry_run
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.intent.repair import plan_in_repair, stored_repair
 from noctaya_operator.intent.withdrawal import was_withdrawn
-from noctaya_operator.judge.autoscaling_state import silence_ends_in
+from noctaya_operator.judge.autoscaling_state import outage_shows_in, silence_ends_in
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.slow_load import next_slow_load
 from noctaya_operator.ownership import check_ownership
@@ -199,6 +199,7 @@ def decide(
             copies.requeue_after,
             *(each.requeue_after for each in (judgment.probe, orders.trial, rollout, staging, adapters)),
             silence_ends_in(outcome.scaled_object, facts.now),
+            outage_shows_in(facts),
             switch_recheck(facts, orders.plan),
             variables_recheck(facts, orders.plan),
             next_eviction(facts, judgment),

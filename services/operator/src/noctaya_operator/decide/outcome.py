@@ -24,7 +24,7 @@ from noctaya_operator.facts.pod_wait import is_passing
 from noctaya_operator.intent.kueue import kueue_notes
 from noctaya_operator.judge.activation_record import ActivationFacts, follow_activation, with_wakes
 from noctaya_operator.judge.admission import PodRefusal
-from noctaya_operator.judge.autoscaling_state import image_trouble, judge_autoscaling
+from noctaya_operator.judge.autoscaling_state import judge_autoscaling
 from noctaya_operator.judge.failed_start import failed_start, in_force
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.prewarm import download_progress
@@ -109,7 +109,6 @@ def outcome_of(
     scaled_object = _scaled_object_after(writes, facts)
     notes = (
         *orders.plan.notes,
-        image_trouble(facts) if scaled_object else "",
         *(replacement.note for replacement in weights.replaced),
         *_unused_claim_notes(facts, judgment.backend),
         _STANDBY_WAITS if backend_waits(facts, orders.plan) else "",

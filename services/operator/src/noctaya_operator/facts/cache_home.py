@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from noctaya_operator.facts.engine_nodes import engine_needs, is_large_enough, suits_engine
+from noctaya_operator.facts.engine_nodes import (
+    Needs,
+    engine_needs,
+    is_large_enough,
+    short_resources,
+    suits_engine,
+)
 from noctaya_operator.facts.stranded import zones_of
 from noctaya_operator.kube.objects import Object, condition_holds, key_of
 from noctaya_operator.plan.service import ServicePlan
@@ -18,10 +24,19 @@ class CacheHome:
 
     node: str | None
     zone: str | None
+    reachable: frozenset[str]
+    """The names of the nodes there."""
     closure: str
     """Why no node there takes the engine, whatever runs on it; empty if one does."""
+    is_large_enough: bool
+    """Whether a node there could hold the engine."""
     rules_out_nodes: bool
     """Whether a node elsewhere would suit the engine."""
+
+    @property
+    def place(self) -> str:
+        """Where it is, in words."""
+        return f"on node {self.node}" if self.node else f"in zone {self.zone}"
 
 
 def cache_home(
@@ -39,15 +54,18 @@ def cache_home(
     needs = engine_needs(plan)
     unpinned = replace(plan, node="")
     large = [node for node in nodes if is_large_enough(node, needs)]
+    there = list(filter(is_there, nodes))
     return CacheHome(
         node=place if homes else None,
         zone=None if homes else place,
-        closure=_closure(list(filter(is_there, large))),
+        reachable=frozenset(key_of(node).name for node in there),
+        closure=_closure(there if homes else list(filter(is_there, large)), needs),
+        is_large_enough=any(map(is_there, large)),
         rules_out_nodes=any(suits_engine(unpinned, node) for node in large if not is_there(node)),
     )
 
 
-def _closure(nodes: Sequence[Object]) -> str:
+def _closure(nodes: Sequence[Object], needs: Needs) -> str:
     if not nodes:
         return "no node there offers what the engine needs"
     ready = [node for node in nodes if condition_holds(node, "Ready")]
@@ -55,4 +73,6 @@ def _closure(nodes: Sequence[Object]) -> str:
         return f"node {key_of(nodes[0]).name} is not ready"
     if all(node["spec"].get("unschedulable") for node in ready):
         return f"node {key_of(ready[0]).name} is cordoned"
+    if not any(is_large_enough(node, needs) for node in ready):
+        return f"node {key_of(ready[0]).name} offers too little {short_resources(ready[0], needs)[0]}"
     return ""

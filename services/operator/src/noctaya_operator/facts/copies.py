@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from noctaya_api.v1alpha1.llmservice_copies import CacheCopy
 
 from noctaya_operator.facts.objects import ServiceObjects
@@ -36,7 +38,17 @@ def waiting_pod(service: ServiceObjects) -> Object | None:
     """Find the oldest Pod for which the scheduler has no node, unless another replica has one."""
     if has_placed_replica(service):
         return None
-    pods = service.backend_pods
+    return _oldest_refused(service, service.backend_pods)
+
+
+def waiting_download(service: ServiceObjects) -> Object | None:
+    """Find the Pod of the mounted claim's download if it gets no node, unless a replica has one."""
+    if has_placed_replica(service):
+        return None
+    return _oldest_refused(service, filter(active, service.job_pods))
+
+
+def _oldest_refused(service: ServiceObjects, pods: Iterable[Object]) -> Object | None:
     refused = (pod for pod in pods if condition_of(pod, "PodScheduled").get("reason") == "Unschedulable")
     return max(refused, key=service.age_of, default=None)
 

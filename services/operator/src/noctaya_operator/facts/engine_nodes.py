@@ -164,4 +164,10 @@ def engine_resources(plan: ServicePlan) -> Object:
 
 def is_large_enough(node: Object, needs: Needs) -> bool:
     """Tell whether a replica would fit on the node if it were empty."""
-    return all(most_for_one_pod(node, name, needs.limits) >= amount for name, amount in needs.amounts.items())
+    return not short_resources(node, needs)
+
+
+def short_resources(node: Object, needs: Needs) -> list[str]:
+    """Name the resources of which even the empty node has too little for a replica."""
+    amounts = needs.amounts.items()
+    return [name for name, amount in amounts if most_for_one_pod(node, name, needs.limits) < amount]

@@ -20,6 +20,7 @@ from noctaya_service.text.log_text import safe_line
 
 from noctaya_operator.cluster.symptoms import backend_symptom, pod_symptom, refusal
 from noctaya_operator.facts.autoscaler_events import NODE_TIME, SeenEvent, Sign, signs_of
+from noctaya_operator.facts.cache_home import CacheHome
 from noctaya_operator.facts.facts import CacheFacts
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.kube.objects import (
@@ -89,6 +90,8 @@ SENTENCES: Final = {cause: meaning.sentence for cause, meaning in WAITS.items()}
 NO_ROOM_AT_CACHE: Final = "no node that can reach the model's cache has room for it"
 MAX_DETAIL: Final = 400
 """Characters that are quoted."""
+_BLIND_TO_THE_CACHE: Final = frozenset({WaitCause.ACCELERATORS_IN_USE, WaitCause.UNSCHEDULABLE})
+"""The causes that the scheduler's message gives, which counts nodes that can't reach the cache."""
 _BEFORE_THE_ENGINE: Final = frozenset({"ContainerCreating", "PodInitializing"})
 
 
@@ -244,30 +247,40 @@ def with_only_cache(
     has_other_cause = (
         cache.stranded or cache.node_lost or cache.misplaced or not WAITS[wait.cause].blames_nodes
     )
-    if has_other_cause or wait is service.status.pod_wait:
+    needs_plugin = wait.cause == WaitCause.DEVICE_PLUGIN_DOWN
+    if has_other_cause or needs_plugin or wait is service.status.pod_wait:
         return wait
+    if wait.cause == WaitCause.TOO_LARGE and home.closure and home.is_large_enough:
+        # Only the other nodes are too small, so a copy would not help either.
+        message = f"the model's cache is {home.place}, and {home.closure}; elsewhere, {wait.message}"
+        return wait.model_copy(update={"cause": WaitCause.UNSCHEDULABLE, "message": message})
     if plan.service.spec.cache.copy_limit > 1:
-        return _beside_free_node(wait, min(free_nodes)) if free_nodes else wait
+        return _with_copies(wait, home, free_nodes)
     tied = wait.model_copy(update={"cache_node": home.node, "cache_zone": home.zone})
     if not free_nodes and not home.rules_out_nodes:
         return tied
 
     cause = wait.cause
     obstacle = wait.message.rstrip(".")
-    if home.closure and cause in {WaitCause.ACCELERATORS_IN_USE, WaitCause.UNSCHEDULABLE}:
+    if home.closure and cause in _BLIND_TO_THE_CACHE:
         cause = WaitCause.UNSCHEDULABLE  # the scheduler has missed accelerators on other nodes
         obstacle = home.closure
     elif cause == WaitCause.ACCELERATORS_IN_USE:
         obstacle = "other Pods hold the accelerators there"
     free = min(free_nodes, default=None)
-    place = f"on node {home.node}" if home.node else f"in zone {home.zone}"
-    message = f"the model's only cache is {place}, and {obstacle}; {_advice_on_copies(plan, free)}"
+    message = f"the model's only cache is {home.place}, and {obstacle}; {_advice_on_copies(plan, free)}"
     return tied.model_copy(update={"cause": cause, "free_node": free, "message": message})
 
 
-def _beside_free_node(wait: PodWait, node: str) -> PodWait:
-    message = f"{NO_ROOM_AT_CACHE}; node {node} has room, but no complete copy"
-    return wait.model_copy(update={"free_node": node, "message": message})
+def _with_copies(wait: PodWait, home: CacheHome, free_nodes: Sequence[str]) -> PodWait:
+    if free_nodes:
+        node = min(free_nodes)
+        message = f"{NO_ROOM_AT_CACHE}; node {node} has room, but no complete copy"
+        return wait.model_copy(update={"free_node": node, "message": message})
+    if home.node and home.closure and wait.cause in _BLIND_TO_THE_CACHE:
+        message = f"the model's cache is {home.place}, and {home.closure}"
+        return wait.model_copy(update={"cause": WaitCause.UNSCHEDULABLE, "message": message})
+    return wait
 
 
 def _advice_on_copies(plan: ServicePlan, free_node: str | None) -> str:
@@ -366,6 +379,15 @@ def of_present_nodes(
     if broken := sorted(key_of(node).name for node in _without_plugin(spec, old, labels)):
         return explain(WaitCause.DEVICE_PLUGIN_DOWN, f"node {broken[0]} has no allocatable {resource}", pod)
     return explain(WaitCause.TOO_LARGE, max(filter(None, shortages))[1], pod) if suitable else None
+
+
+def plugin_wait_at(
+    home: CacheHome | None, pod: Object, nodes: Sequence[Object], labels: Collection[str], now: datetime
+) -> PodWait | None:
+    """Name a device plugin that is down at the cache. Other nodes' accelerators don't help the Pod then."""
+    there = [node for node in nodes if home is not None and key_of(node).name in home.reachable]
+    wait = of_present_nodes(pod, there, labels, now, shortage=None)
+    return wait if wait is not None and wait.cause == WaitCause.DEVICE_PLUGIN_DOWN else None
 
 
 def _undeclared_wait(pod: Object, suitable: Sequence[Object], shortage: Shortage | None) -> PodWait | None:

@@ -8,7 +8,7 @@ from itertools import chain
 from typing import Any, Final
 
 from noctaya_api import names
-from noctaya_api.conditions import ObservationReason, Reason
+from noctaya_api.conditions import ConditionType, ObservationReason, Reason
 from noctaya_core.scaling.by_load import scales_by_load
 
 from noctaya_operator.cluster.conditions import Verdict
@@ -20,6 +20,8 @@ from noctaya_operator.plan.autoscaling import keda_fails, lacks_only_metric, pau
 
 SILENCE: Final = 60.0
 """Seconds after which a KEDA that has said nothing of a new ScaledObject does not care for it."""
+RESTART: Final = 30.0
+"""Seconds for which KEDA's operator may be away, as for a restart, before a status says so."""
 _NO_METRIC: Final = "FailedGetExternalMetric"
 """An autoscaler's reason, whether the metrics API is missing, is down or belongs to another adapter."""
 _FAILED_POLL: Final = frozenset({"TriggerError", "PartialTriggerError"})
@@ -31,17 +33,17 @@ def judge_autoscaling(facts: FrontendFacts, scaled_object: Object | None, *, hel
 
     `held` says that the operator pauses the ScaledObject itself.
     """
+    trouble = image_trouble(facts)
     if scaled_object is None:
         message = f"waiting for a ready Pod of Deployment {_scaler(facts)} before creating the ScaledObject"
-        trouble = image_trouble(facts)
         return Verdict(False, Reason.SCALER_NOT_READY, f"{message}: {trouble}" if trouble else message)
     held = held or facts.plan.override.asleep or names.ANNOTATION_TURN in annotations_of(scaled_object)
     of_keda = _keda_faults(scaled_object, held=held, silence=silence_of(scaled_object, facts.now))
-    for reason, message in chain(of_keda, _hpa_faults(facts.hpa), _metric_faults(facts, scaled_object)):
-        return Verdict(False, reason, message)
-    message = f"ScaledObject {key_of(scaled_object).name} is applied"
-    note = warm_limit(facts)
-    return Verdict(True, Reason.SCALED_OBJECT_APPLIED, f"{message}; {note}" if note else message)
+    faults = chain(_outage(facts), of_keda, _hpa_faults(facts.hpa), _metric_faults(facts, scaled_object))
+    for reason, message in faults:
+        return Verdict(False, reason, f"{message}; {trouble}" if trouble else message)
+    parts = (f"ScaledObject {key_of(scaled_object).name} is applied", warm_limit(facts), trouble)
+    return Verdict(True, Reason.SCALED_OBJECT_APPLIED, "; ".join(filter(None, parts)))
 
 
 def _scaler(facts: FrontendFacts) -> str:
@@ -62,6 +64,21 @@ def image_trouble(facts: FrontendFacts) -> str:
     ]
     missing = [entry for entry in found if entry.reason is ObservationReason.IMAGE_PULL_FAILED]
     return min(missing).message if missing else ""
+
+
+def _outage(facts: FrontendFacts) -> Iterator[tuple[Reason, str]]:
+    if facts.keda_outage is not None and outage_shows_in(facts) is None:
+        cause = f"KEDA's operator {facts.keda_outage.deployment} has no ready Pod"
+        yield Reason.KEDA_OPERATOR_DOWN, f"{cause}; requests for a sleeping model wait until it is back"
+
+
+def outage_shows_in(facts: FrontendFacts) -> float | None:
+    """Count the seconds after which an outage of KEDA's operator is reported; None if it is, or is over."""
+    shown = condition_of(facts.service, ConditionType.AUTOSCALING_READY)
+    if facts.keda_outage is None or shown.get("reason") == Reason.KEDA_OPERATOR_DOWN:
+        return None
+    left = RESTART - (facts.now - facts.keda_outage.since).total_seconds()
+    return left if left > 0 else None
 
 
 def _keda_faults(scaled_object: Object, *, held: bool, silence: float | None) -> Iterator[tuple[Reason, str]]:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from noctaya_operator.facts.cache_home import CacheHome, cache_home
-from noctaya_operator.facts.copies import known_place, own_claims, uses_copies, waiting_pod
+from noctaya_operator.facts.copies import known_place, own_claims, uses_copies, waiting_download, waiting_pod
 from noctaya_operator.facts.engine_nodes import (
     adapters_need_site,
     downloading_node,
@@ -91,7 +91,8 @@ class CacheNodes:
                 return CopyPlaces()
             return CopyPlaces(volumes={FIRST: await self._reads.volumes_of(only, RECHECK)})
         claims = own_claims(service)
-        has_choice = waiting_pod(service) is not None or len(claims) > copy_limit(service.service)
+        waiting = waiting_pod(service) or waiting_download(service)
+        has_choice = waiting is not None or len(claims) > copy_limit(service.service)
         volumes = {
             number: await self._reads.volumes_of(claim, RECHECK)
             for number, claim in claims.items()

@@ -37,6 +37,7 @@ from noctaya_operator.observe.cache_census import CacheCensus
 from noctaya_operator.observe.cache_nodes import CacheNodes
 from noctaya_operator.observe.caches import Caches, Removals
 from noctaya_operator.observe.claim_templates import ClaimTemplates
+from noctaya_operator.observe.keda_operator import KedaOperator
 from noctaya_operator.observe.key_files import OwnKeyFiles
 from noctaya_operator.observe.live_objects import LiveObjects
 from noctaya_operator.observe.lookups import Lookups
@@ -88,6 +89,7 @@ class Observer:
     pod_waits: PodWaits
     update_fits: UpdateFits
     removals: Removals
+    keda: KedaOperator
     survey: NameSurvey
     progress: ProgressPoller
     activations: ActivationPoller
@@ -124,6 +126,7 @@ class Observer:
             copies=copies,
             hpa=caches.get(HPAS, Key(key.namespace, str(hpa_name or named.hpa_name))),
             keda_installed=not caches.reflectors[SCALED_OBJECTS].absent,
+            keda_outage=self.keda.outage,
             scaler_answers=scaler_answers,
             storage_classes=caches.storage_classes(),
             own_keys_unreadable=self.key_files.are_unreadable(key, pods),

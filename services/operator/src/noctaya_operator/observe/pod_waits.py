@@ -16,6 +16,7 @@ from noctaya_api.v1alpha1.llmservice_status import PodWait
 
 from noctaya_operator.cluster.conditions import timestamp
 from noctaya_operator.facts.autoscaler_events import SeenEvent, Sign, current_sign, node_requested, signs_of
+from noctaya_operator.facts.cache_home import CacheHome
 from noctaya_operator.facts.facts import CacheFacts, PlacingFacts
 from noctaya_operator.facts.objects import ServiceObjects
 from noctaya_operator.facts.pod_wait import (
@@ -28,6 +29,7 @@ from noctaya_operator.facts.pod_wait import (
     missing_mount,
     newest_verdict,
     of_present_nodes,
+    plugin_wait_at,
     pulls_on_new_node,
     quota_wait,
     rejection,
@@ -95,7 +97,7 @@ class PodWaits:
         mount = await self._missing_mount(service, rechecks)
         if pulls_on_new_node(service):
             rechecks.append(LONGEST)  # its notice has to be renewed, and withdrawn
-        found = await self._first_wait(service, turns, rechecks)
+        found = await self._first_wait(service, turns, cache.home, rechecks)
         wait = found.wait if found else quota_wait(service, denial)
         if found and wait and not wait.download:
             wait = with_only_cache(wait, service, cache, turns.free_nodes)
@@ -108,7 +110,7 @@ class PodWaits:
         )
 
     async def _first_wait(
-        self, service: ServiceObjects, turns: TurnOrders, rechecks: Rechecks
+        self, service: ServiceObjects, turns: TurnOrders, home: CacheHome | None, rechecks: Rechecks
     ) -> PlacingFacts | None:
         """Look at the first Pod that has no node; None if there is none."""
         replicas = [pod for pod in service.pods if names.LABEL_RUNTIME in labels_of(pod)]
@@ -119,7 +121,7 @@ class PodWaits:
                 return PlacingFacts(wait=_marked(wait, download))
             if unplaced := list(filter(is_unplaced, pods)):
                 pod = min(unplaced, key=lambda pod: (created_at(pod, service.now), key_of(pod).name))
-                return await self._of_unplaced(service, pod, turns, rechecks, download=download)
+                return await self._of_unplaced(service, pod, turns, home, rechecks, download=download)
             if ignored := _ignored(service, pods):
                 rechecks.append(LONGEST / 2)
                 if wait := silence_wait(ignored, service.now):
@@ -127,7 +129,14 @@ class PodWaits:
         return None
 
     async def _of_unplaced(
-        self, service: ServiceObjects, pod: Object, turns: TurnOrders, rechecks: Rechecks, *, download: bool
+        self,
+        service: ServiceObjects,
+        pod: Object,
+        turns: TurnOrders,
+        home: CacheHome | None,
+        rechecks: Rechecks,
+        *,
+        download: bool,
     ) -> PlacingFacts:
         """Find why Kueue or the scheduler has left a Pod without a node."""
         if (age := service.age_of(pod)) < SHORTEST:
@@ -155,7 +164,8 @@ class PodWaits:
         labels = ACCELERATOR_LABELS.get(service.plan.runtime.spec.vendor, ())
         signs = signs_for(pod, events, nodes, labels, service.now)
         shortage = turns.shortage if is_replica(pod) else await self._queue_shortage(pod)
-        present = of_present_nodes(pod, nodes, labels, service.now, shortage=shortage)
+        present = plugin_wait_at(home, pod, nodes, labels, service.now)
+        present = present or of_present_nodes(pod, nodes, labels, service.now, shortage=shortage)
         advises = download or not cache_advice(service, str(condition_of(pod, "PodScheduled").get("message")))
         advises = advises and not turns.free_nodes
         wait = scheduling_wait(pod, current_sign(signs, service.now), present, advises=advises)

@@ -18,6 +18,7 @@ from noctaya_api.conditions import (
     StepReason,
 )
 from noctaya_api.keep import KeepState
+from noctaya_api.v1alpha1.llmservice_copies import CacheCopy, CopyState
 from noctaya_api.v1alpha1.llmservice_repair import RepairState, ReplacedEngine
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.llmservice_status import (
@@ -57,6 +58,9 @@ def events_of(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:
     yield from _verification(old, new)
     yield from _repairs(old, new)
     yield from _other_weights(old, new)
+    for change, note in _copy_changes(old, new):
+        severity = "Warning" if change is EventReason.COPY_FAILED else "Normal"
+        yield Event(severity, change, EventAction.COPY_CACHE, note)
     yield from _variants(old, new)
     yield from _keeping(old, new)
     for change, note in _schedule_changes(old, new):
@@ -139,6 +143,38 @@ def _other_weights(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Eve
     if before and after and before != after:
         note = f"the weights of {new.model.uri} are now those of revision {after}, and no longer of {before}"
         yield Event("Warning", EventReason.WEIGHTS_CHANGED, EventAction.REPAIR, note)
+
+
+def _copy_changes(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[tuple[EventReason, str]]:
+    """Yield reason and note for what has happened to each copy of the cache."""
+    if old.cache is None or new.cache is None:
+        return
+    before = {copy.claim: copy for copy in old.cache.copies}
+    for copy in new.cache.copies:
+        former = before.pop(copy.claim, None)
+        if former is None or not former.mounted:  # a mounted claim has the Events of downloads and repairs
+            yield from _change_of_copy(former.state if former else None, copy)
+    for copy in before.values():
+        if not copy.mounted and copy.state is not CopyState.FAILED:
+            yield EventReason.COPY_DELETED, f"{_claim_of(copy)} is deleted"
+
+
+def _change_of_copy(former: CopyState | None, copy: CacheCopy) -> Iterator[tuple[EventReason, str]]:
+    claim = _claim_of(copy)
+    if former is CopyState.FILLING and copy.state is CopyState.COMPLETE:
+        yield EventReason.COPY_COMPLETED, f"{claim} has the weights"
+    if copy.mounted:
+        yield EventReason.COPY_MOUNTED, f"the model now uses {claim}"
+    elif copy.state is CopyState.FILLING and former is not CopyState.FILLING:
+        yield EventReason.COPY_STARTED, f"the weights are downloaded into {claim}"
+    elif copy.state is CopyState.FAILED and former is not CopyState.FAILED:
+        yield EventReason.COPY_FAILED, f"{claim} was not filled: {copy.message}"
+
+
+def _claim_of(copy: CacheCopy) -> str:
+    if copy.node:
+        return f"the claim {copy.claim} on node {copy.node}"
+    return f"the claim {copy.claim}" + (f" in zone {copy.zone}" if copy.zone else "")
 
 
 def _variants(old: LLMServiceStatus, new: LLMServiceStatus) -> Iterator[Event]:

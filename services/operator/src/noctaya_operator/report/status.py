@@ -60,7 +60,12 @@ from noctaya_operator.report.last_failure import last_failure, shown_repair
 from noctaya_operator.report.turns import turn_status
 from noctaya_operator.watched import Membership
 
-_NO_WAKE: Final = {Reason.SCALER_NOT_READY, Reason.SCALED_OBJECT_NOT_READY, Reason.SCALED_OBJECT_PAUSED}
+_NO_WAKE: Final = {
+    Reason.KEDA_OPERATOR_DOWN,
+    Reason.SCALER_NOT_READY,
+    Reason.SCALED_OBJECT_NOT_READY,
+    Reason.SCALED_OBJECT_PAUSED,
+}
 """Reasons of AutoscalingReady for which a request would start no replica."""
 _OF_THE_SCALED_OBJECT: Final = {
     StepReason.NAME_CONFLICT,
@@ -125,11 +130,10 @@ def succeeded(facts: Facts, outcome: Outcome) -> LLMServiceStatus:
     troubles = list(_troubles(facts, outcome, usual))
     phase = Phase.DEGRADED if any(each.stops for each in troubles) else usual
     not_ready = next((each.ready for each in troubles if each.ready), None)
-    notes = "; ".join((outcome.autoscaling.message, *outcome.notes))
     verdicts = {
         ConditionType.READY: not_ready or _usual_ready(usual, facts.plan, outcome),
         ConditionType.DEGRADED: troubles[0].degraded if troubles else _not_degraded(usual, outcome),
-        ConditionType.AUTOSCALING_READY: outcome.autoscaling._replace(message=notes),
+        ConditionType.AUTOSCALING_READY: _with_notes(outcome),
     }
 
     conditions = before.conditions
@@ -155,6 +159,14 @@ def succeeded(facts: Facts, outcome: Outcome) -> LLMServiceStatus:
         recent_activations=recent(outcome.activations),
     )
     return _with_frontend(status, facts, outcome)
+
+
+def _with_notes(outcome: Outcome) -> Verdict:
+    """Add the remarks on the spec to AutoscalingReady. After an error they would read as its cause."""
+    verdict = outcome.autoscaling
+    if not verdict.holds and outcome.scaled_object is not None:
+        return verdict
+    return verdict._replace(message="; ".join((verdict.message, *outcome.notes)))
 
 
 def refused(facts: FrontendFacts, outcome: Outcome, error: PlanError | StepFailed) -> LLMServiceStatus:

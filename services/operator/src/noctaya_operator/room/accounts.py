@@ -102,7 +102,19 @@ class ClusterRoom:
             options = tuple(option for each in copies for option in self.nodes.fit(each).options)
             if options:
                 return Fit(options)
-        return self.nodes.fit(request)
+        fit = self.nodes.fit(request)
+        if fit.options or fit.cause or key not in self.alternatives:
+            return fit
+        return self._beyond_cache(request, self.alternatives[key].anywhere) or fit
+
+    def _beyond_cache(self, request: Request, anywhere: Request) -> Fit | None:
+        """Blame the cache, and say what other nodes lack; None unless only the cache rules them out."""
+        candidates = self.nodes.candidates
+        if request.obstacle or candidates.of(request) or not candidates.of(anywhere):
+            return None
+        closed = "no node that can reach its cache is ready to take it"
+        lack = self.nodes.fit(anywhere).shortage
+        return Fit((), f"{closed}, and a copy on another node would not help: {lack}" if lack else closed)
 
     def refusal(self, pod: Object) -> str:
         """Why a quota or its scheduler keeps a waiting Pod off every node; empty if neither does."""

@@ -55,6 +55,8 @@ class Deployments:
 
     def sync(self) -> None:
         for deployment in self._state.store.all(DEPLOYMENTS):
+            if "spec" not in deployment:
+                continue  # it stands for a program that runs outside the simulated nodes
             if "deletionTimestamp" not in deployment["metadata"]:
                 self._sync(deployment, self._rollouts.setdefault(deployment["metadata"]["uid"], _Rollout()))
 

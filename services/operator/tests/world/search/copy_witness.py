@@ -5,6 +5,7 @@ from __future__ import annotations
 from cluster import NAMESPACE
 from fake_apiserver.store import Change
 from noctaya_api import names
+from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.objects import Object, deleting, labels_of
 from noctaya_operator.kube.resources import DEPLOYMENTS, PVCS
 
@@ -28,7 +29,8 @@ class CopyWitness:
         if not IS_OPERATOR.get() or change.old is None:
             return
         if change.resource == DEPLOYMENTS and change.new:
-            self._note_switch(change.key.name, _claim_in(change.old), _claim_in(change.new))
+            if not self._awaits_download(change.old):
+                self._note_switch(change.key.name, _claim_in(change.old), _claim_in(change.new))
         elif change.resource == PVCS and (change.new is None or deleting(change.new)):
             self._note_deletion(change.old)
 
@@ -61,6 +63,16 @@ class CopyWitness:
         mounted = self._contents(mounted_claim(world, name))
         there = [claim for claim, place in world.claims(name).items() if place in {node.name, node.zone}]
         return bool(mounted.weights) and mounted in map(self._contents, there)
+
+    def _awaits_download(self, deployment: Object) -> bool:
+        """Whether it has no replica, and its claim lacks the weights that the owner now asks for."""
+        name = deployment["metadata"]["name"]
+        claim = _claim_in(deployment)
+        service = self._world.state.get(LLM_SERVICES, NAMESPACE, name)
+        if not claim or service is None or deployment["spec"].get("replicas") or self._world.replicas(name):
+            return False
+        sources = {source for source, _ in self._contents(claim).weights}
+        return service["spec"]["model"].get("source", {}).get("uri") not in sources
 
     def _note_switch(self, name: str, former: str, new: str) -> None:
         if not (former and new) or former == new:

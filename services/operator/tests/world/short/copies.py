@@ -58,6 +58,10 @@ ON_LOCAL_DISKS = [
 WITHOUT_A_POLICY = [
     _lasting("new weights while a node is away", [*_MOVE, *weights("new"), ("pause", 200), *_MOVE_BACK]),
     _lasting("new weights while its node is away", [_CORDON, *weights("new"), ("pause", 20)]),
+    _lasting(
+        "new weights while only a former copy has a node",
+        [*_MOVE, *_MOVE_BACK, *weights("new"), ("pause", 20)],
+    ),
 ]
 WITH_ADAPTERS = [
     _lasting("retrained while a node is away", [*_MOVE, ("retrain", "chat", "sql", "good"), *_MOVE_BACK]),

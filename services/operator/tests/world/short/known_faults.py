@@ -17,8 +17,6 @@ class KnownFault:
     rules: list[str]
 
 
-_UNANSWERED = "14. a request is not answered"
-
 KNOWN_FAULTS = [
     KnownFault(
         "Without a policy, the status stays green for an image whose Pods each fail at most two requests.",
@@ -39,11 +37,6 @@ KNOWN_FAULTS = [
         "A gateway counts silence in polls, which stories slow down, so EngineSilent comes late in them.",
         ["Rollback: policy removed + image that never answers, awake"],
         ["4. the status is green without an answer"],
-    ),
-    KnownFault(
-        "Without a policy, new weights wait for the node of the mounted copy, although another is free.",
-        ["copies without a policy: new weights while its node is away, asleep"],
-        [_UNANSWERED],
     ),
     KnownFault(
         "After one unlucky start, a good update of a model that never sleeps waits for a second GPU.",

@@ -54,6 +54,12 @@ def void_jobs(facts: Facts, *, keeps_download: bool) -> Iterator[Write]:
     return delete_if_ours((Obsolete(ref, _STEP) for ref in jobs), facts.service, facts.objects)
 
 
+def new_claim(facts: Facts, number: int) -> list[Write]:
+    """List the write that creates a further claim. It can't fail a pass."""
+    writes = create_or_adopt(render_copy_claim(facts.plan, number), facts, facts.plan)
+    return [replace(write, optional=True) for write in writes]
+
+
 def upkeep(inventory: Inventory) -> list[Write]:
     """List the writes for the unmounted claims and the Job. None of them can fail a pass."""
     writes = (*_claim_writes(inventory), *_released_pods(inventory), *_fill_writes(inventory))
@@ -130,4 +136,4 @@ def _fill_writes(inventory: Inventory) -> Iterator[Write]:
         job = render_copy_job(inventory.content, fill, reserve)
         yield Write(Verb.CREATE, ref, _STEP, owned(job, facts.service))
     elif facts.names.claim_of(fill.number) not in facts.objects:
-        yield from create_or_adopt(render_copy_claim(facts.plan, fill.number), facts, facts.plan)
+        yield from new_claim(facts, fill.number)

@@ -1,6 +1,6 @@
 """Takes the next step for the copies of a cache. See docs/decisions/0091.
 
-    1. Only a complete copy is mounted.
+    1. Replicas mount only a complete copy. They wait for a download, so it may move to any claim.
     2. Updates, repairs and adapters use only the mounted claim, and so make the others incomplete.
     3. The claim changes only while no replica has a node.
 
@@ -53,6 +53,8 @@ def decide_copies(judged: CopyJudgment) -> CopyStep:
         return CopyStep()
     if step := _reset(inventory):
         return step
+    if judged.for_download is not None:
+        return _move_download(inventory, judged.for_download)
 
     number = next((each for each in _better_copies(inventory) if each in inventory.spares), None)
     if number is not None:
@@ -114,6 +116,18 @@ def _mount(inventory: Inventory, number: int) -> CopyStep:
     )
     changed = _left(inventory).with_record(mounted=number, mount=mount)
     writes = [*effects.void_jobs(facts, keeps_download=True), *effects.remember(changed)]
+    return CopyStep(writes=writes, changes_claim=True)
+
+
+def _move_download(inventory: Inventory, number: int) -> CopyStep:
+    """Begin the download anew in another claim, once that is seen to be ours."""
+    facts = inventory.facts
+    if number not in inventory.claims:
+        writes = [*effects.remember(inventory), *effects.new_claim(facts, number)]
+        return CopyStep(inventory=inventory, writes=writes, requeue_after=RECHECK)
+    changed = _left(inventory).with_copy(number, content="", is_new=False)
+    changed = changed.with_record(mounted=number, mount=None, fill=None)
+    writes = [*effects.void_jobs(facts, keeps_download=False), *effects.remember(changed)]
     return CopyStep(writes=writes, changes_claim=True)
 
 

@@ -6,7 +6,10 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
-from noctaya_operator.facts.copies import uses_copies, waiting_pod
+from noctaya_api.conditions import WaitCause
+from noctaya_api.v1alpha1.llmservice_repair import RepairState
+
+from noctaya_operator.facts.copies import uses_copies, waiting_download, waiting_pod
 from noctaya_operator.facts.facts import Facts
 from noctaya_operator.facts.pod_wait import is_passing
 from noctaya_operator.intent.repair import stored_repair
@@ -36,6 +39,8 @@ class CopyJudgment:
     """Seconds for which the Pod may still get a node without it."""
     is_awaited: bool = False
     """Whether a Pod without a node is about to get one at another copy."""
+    for_download: int | None = None
+    """The claim at which a download that gets no node would get one. It may not exist yet."""
 
 
 def judge_copies(facts: Facts) -> CopyJudgment:
@@ -46,8 +51,13 @@ def judge_copies(facts: Facts) -> CopyJudgment:
         return CopyJudgment()  # nothing could be recorded
     inventory = _with_request_to_start_over(follow_fill(take_inventory(facts)))
     needed, due_in = _needed_copy(inventory)
-    is_awaited = _awaits_copy(inventory, has_copy_coming=bool(needed or inventory.record.fill))
-    return CopyJudgment(inventory=inventory, needed=needed, due_in=due_in, is_awaited=is_awaited)
+    return CopyJudgment(
+        inventory=inventory,
+        needed=needed,
+        due_in=due_in,
+        is_awaited=_awaits_copy(inventory, has_copy_coming=bool(needed or inventory.record.fill)),
+        for_download=targets.for_download(inventory) if _is_download_shut_out(inventory) else None,
+    )
 
 
 def pod_at_mounted(inventory: Inventory) -> Object | None:
@@ -61,6 +71,19 @@ def is_shut_out(inventory: Inventory) -> bool:
     facts = inventory.facts
     waits = pod_at_mounted(inventory) is not None
     return waits and facts.turn_orders.shut_out and not is_passing(facts.pod_wait)
+
+
+def _is_download_shut_out(inventory: Inventory) -> bool:
+    """Tell whether weights that no claim has yet have waited in vain for a node at the mounted one."""
+    facts = inventory.facts
+    pod = waiting_download(facts)
+    if pod is None or inventory.limit == 1 or not facts.plan.has_local_claim or facts.can_roll_back:
+        return False
+    repair = stored_repair(facts)
+    if repair is not None and repair.state is RepairState.REPAIRING:
+        return False  # its steps are about the files of this claim
+    is_node_coming = facts.pod_wait is not None and facts.pod_wait.cause == WaitCause.NODE_COMING
+    return not is_node_coming and facts.age_of(pod) >= PATIENCE
 
 
 def _needed_copy(inventory: Inventory) -> tuple[Fill | None, float]:

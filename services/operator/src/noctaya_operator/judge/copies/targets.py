@@ -41,9 +41,21 @@ def nodes_at_first(inventory: Inventory) -> list[Object]:
     """List the running nodes on which the engine could use SERVICE-cache."""
     if FIRST not in inventory.claims or inventory.defect(FIRST):
         return []
-    facts = inventory.facts
-    near = (node for node in facts.copy_places.nodes if inventory.reaches(FIRST, node))
-    return [node for node in near if condition_holds(node, "Ready") and suits_engine(facts.plan, node)]
+    return [node for node in _engine_nodes(inventory.facts) if inventory.reaches(FIRST, node)]
+
+
+def for_download(inventory: Inventory) -> int | None:
+    """Find another claim for a download whose own claim no usable node can reach; None if none helps."""
+    nodes = _engine_nodes(inventory.facts)
+    if not nodes or any(inventory.reaches(inventory.record.mounted, node) for node in nodes):
+        return None
+    near = (each for each in _outdated(inventory) if any(inventory.reaches(each, node) for node in nodes))
+    return next(near, None) or _free_number(inventory, may_replace=True)
+
+
+def _engine_nodes(facts: Facts) -> list[Object]:
+    ready = (node for node in facts.copy_places.nodes if condition_holds(node, "Ready"))
+    return [node for node in ready if suits_engine(facts.plan, node)]
 
 
 def is_awaited(facts: Facts) -> bool:
