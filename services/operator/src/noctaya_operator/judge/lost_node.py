@@ -26,6 +26,8 @@ class LostNode:
     """Whether replicas can run nowhere else."""
     stays: str = ""
     """Why a replica is not moved from it; empty if it is."""
+    holds_disk: bool = False
+    """Whether the only cache is still attached to it, so that no replica can start on another node."""
     tainted_at: datetime | None = None
     """Of a node that replicas may leave. Kubernetes withholds the taint when many nodes fail at once."""
 
@@ -38,7 +40,8 @@ def describe_loss(facts: Facts, name: str, node: Object | None) -> LostNode:
     volumes = _binding_volumes(facts)
     others = [other for other in facts.other_nodes.nodes if key_of(other).name != name]
     # The affinity between replicas also counts a Pod that is terminating.
-    shares_node = plan.kept_on_one_node and any(node_of([pod]) == name for pod in facts.engines)
+    has_engine = any(node_of([pod]) == name for pod in facts.engines)
+    shares_node = plan.kept_on_one_node and has_engine
     only_there = (
         bool(others) and can_mount(node, volumes) and not any(can_mount(each, volumes) for each in others)
     )
@@ -55,7 +58,8 @@ def describe_loss(facts: Facts, name: str, node: Object | None) -> LostNode:
     if not any(_suits(pod, other, volumes) for other in others):
         return LostNode(name=name, stays="no other node suits the replica")
     added = [datetime.fromisoformat(taint["timeAdded"]) for taint in taints if taint.get("timeAdded")]
-    return LostNode(name=name, tainted_at=min(added, default=None))
+    holds_disk = has_engine and plan.has_local_claim and not _can_change_claim(facts)
+    return LostNode(name=name, holds_disk=holds_disk, tainted_at=min(added, default=None))
 
 
 def has_other_node(facts: Facts, name: str) -> bool:

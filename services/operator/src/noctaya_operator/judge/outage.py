@@ -21,7 +21,7 @@ from noctaya_operator.facts.suspects import is_at
 from noctaya_operator.judge.examination import only_errors, remedy
 from noctaya_operator.judge.lost_node import LostNode
 from noctaya_operator.kube.objects import Object, condition_of, key_of
-from noctaya_operator.kube.pods import container_status, is_ready, node_of, state_of
+from noctaya_operator.kube.pods import container_status, ip_of, is_ready, node_of, state_of
 
 OF_REQUESTS: Final = frozenset(
     {ObservationReason.REQUESTS_FAILING, ObservationReason.ENGINE_SILENT, ObservationReason.STREAM_SILENT}
@@ -31,6 +31,10 @@ _FROM_GATEWAYS: Final = OF_REQUESTS | {
     ObservationReason.ENGINE_UNREACHABLE,
     ObservationReason.ENGINE_UNRESPONSIVE,
 }
+_HELD_DISK: Final = (
+    "it can't mount the cache until Kubernetes detaches that from the lost node; "
+    "if the node is off, the taint node.kubernetes.io/out-of-service=nodeshutdown:NoExecute does so at once"
+)
 _STATUS_LAG: Final = timedelta(seconds=2)
 """By how much a Pod's first Ready=False may follow the start of its container."""
 
@@ -122,6 +126,9 @@ def _lost_node(
         message = f"node {left[0]} is not ready; the replica will move to another node"
     elif lost and replacing and backend.ready < backend.desired:
         message = f"node {min(lost)} is not ready, so the replica is replaced: {found.message}"
+        # A Pod gets its address only after its volumes.
+        if lost[min(lost)].holds_disk and not any(map(ip_of, backend.pods)):
+            message += f"; {_HELD_DISK}"
     else:
         return None
     return Outage(finding(ObservationReason.NODE_LOST, message))

@@ -134,6 +134,10 @@ class Pod:
     def has_ended(self) -> bool:
         return self.ended_at is not None
 
+    def is_placed_at(self, moment: float) -> bool:
+        """Tell whether it had a node then."""
+        return self.node is not None and self.placed_at <= moment <= (self.ended_at or moment)
+
     @property
     def is_leaving(self) -> bool:
         return "deletionTimestamp" in self.stored["metadata"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
 from world.kubernetes.state import Pod
@@ -25,6 +26,12 @@ class Answer:
     @property
     def ok(self) -> bool:
         return self.pod is not None
+
+    @property
+    def code(self) -> str:
+        """That of a gateway's error; empty for any other answer."""
+        found = re.search(r'"code":"(\w+)"', self.text)
+        return found[1] if found else ""
 
     @property
     def image(self) -> str:

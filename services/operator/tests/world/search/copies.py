@@ -84,7 +84,8 @@ def another_fault_is_in_the_way(record: Record, stall: Stall) -> bool:
 
 def damage_is_unseen(record: Record, name: str, at: float) -> bool:
     """Somebody has deleted files, which only a Pod that mounts the copy can notice."""
-    return any(each.step[:2] == ("damage", name) for each in record.faults_in(0, at))
+    damage = [each.step[2] for each in record.faults_in(0, at) if each.step[:2] == ("damage", name)]
+    return any(how != "patch" and not how.endswith("kernels") for how in damage)
 
 
 def cache_was_made_anew(record: Record, name: str, at: float) -> bool:

@@ -7,6 +7,7 @@ from typing import Any
 
 from cluster import raw_runtime
 from noctaya_api import names
+from noctaya_api.duration import parse_duration
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMGateway, LLMService
 from noctaya_operator.kube.objects import Object
 from pydantic import ValidationError
@@ -93,10 +94,28 @@ def is_kept_asleep(service: Object) -> bool:
     return any(window.get("asleep") for window in field(service, "scaling.schedules", ()))
 
 
-def stays_awake(service: Object) -> bool:
+def is_pinned(service: Object) -> bool:
+    """Tell whether a pin or a schedule keeps a service awake."""
     if field(service, KEEP) == "awake":
         return True
-    return any(field(service, f"scaling.{name}") for name in ("min", "schedules", "keepWarm"))
+    return any(window.get("min") for window in field(service, "scaling.schedules", ()))
+
+
+def stays_awake(service: Object, seconds: float) -> bool:
+    """Tell whether its owner pays for a replica so long after the last request."""
+    is_warm = parse_duration(field(service, "scaling.keepWarm", "0s")) >= seconds
+    return is_warm or is_pinned(service) or bool(field(service, "scaling.min"))
+
+
+def outranks(service: Object, other: Object) -> bool:
+    return field(service, "scaling.priority", 0) > field(other, "scaling.priority", 0)
+
+
+def need_not_yield(holder: Object, waiting: Object) -> bool:
+    """Tell whether a service may keep its accelerators from another, even while it is idle."""
+    if is_pinned(holder) or any(field(each, "scaling.turns") is False for each in (holder, waiting)):
+        return True
+    return bool(field(holder, "scaling.min")) and not outranks(waiting, holder)
 
 
 def has_copies(service: Object) -> bool:

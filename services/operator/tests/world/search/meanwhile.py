@@ -55,8 +55,11 @@ def _is_protected(record: Record, stop: Stop) -> bool:
 
 
 def fault_cut_it(record: Record, request: Request) -> bool:
-    """An engine crashed, or a node, a Pod or its owner was lost. No outage elsewhere may cut an answer."""
-    return any(fault.destroys for fault in record.faults_in(request.sent_at - SETTLING, request.ended_at))
+    """Its engine crashed, or a node, a Pod or its owner was lost. No drain and no outage cuts an answer."""
+    recent = [
+        each for each in record.faults if request.sent_at - SETTLING <= each.began_at <= request.ended_at
+    ]
+    return any(each.strikes(request.name) and each.step[0] != "drain" for each in recent)
 
 
 def engine_is_to_blame(record: Record, request: Request) -> bool:
@@ -108,7 +111,7 @@ def gateway_had_its_drain(record: Record, request: Request) -> bool:
 
 def fault_stopped_it(record: Record, stop: Stop) -> bool:
     """An engine crashed, or a node, a Pod or its owner was lost."""
-    return any(fault.destroys for fault in record.faults_in(stop.at - SETTLING, stop.at + SETTLING))
+    return any(each.strikes(stop.name) for each in record.faults_in(stop.at - SETTLING, stop.at + SETTLING))
 
 
 def successor_took_its_place(record: Record, stop: Stop) -> bool:

@@ -15,7 +15,7 @@ from noctaya_operator.kube.objects import Object
 
 from world import Answer, Pod
 from world.journal import Journal, Start
-from world.search.manifests import Manifests
+from world.search.manifests import GATEWAY, Manifests
 from world.search.story import Step
 
 MINUTE = 60
@@ -179,6 +179,12 @@ class Fault:
     """Whether it takes away something that runs."""
     began_at: float
     ended_at: float = inf
+
+    def strikes(self, name: str) -> bool:
+        """Tell whether it may take something from a service. The fault of a node strikes all of them."""
+        if self.step[:1] in {("crash",), ("lose",), ("damage",)}:
+            return self.destroys and (name in self.step or GATEWAY in self.step)
+        return self.destroys
 
 
 @dataclass

@@ -73,7 +73,7 @@ def others_serve_on(record: Record, name: str) -> Findings:
             continue
         since = stop.pod.placed_at - RECOVERY
         faults = record.faults_in(since, stop.at)
-        if len(record.in_force(since, stop.at)) > 1 or any(each.destroys for each in faults):
+        if len(record.in_force(since, stop.at)) > 1 or any(each.strikes(name) for each in faults):
             continue
         if any(each.step[0] in {"damage", "break_gpu"} for each in faults):
             yield "10. a repair stops a serving replica", stop.at, stop.pod.name

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator
 
 from noctaya_api import names
-from noctaya_operator.kube.objects import Object
+from noctaya_operator.kube.objects import Object, labels_of
 
 from world.journal import Obstacle
 from world.kubernetes.state import condition
@@ -21,17 +21,17 @@ from world.search.cases import Case, answers_as_written
 from world.search.copies import copies_serve_the_model
 from world.search.keys import UNKNOWN, key_in
 from world.search.manifests import (
-    KEEP,
-    SERVICES,
     changed,
     field,
     has_copies,
     is_kept_asleep,
+    need_not_yield,
+    outranks,
     runtime_of,
     stays_awake,
 )
 from world.search.meanwhile import answers_are_finished, working_replicas_stay
-from world.search.record import RECOVERY, REST, Broken, Record, Rest
+from world.search.record import COOLING, RECOVERY, REST, Broken, Record, Rest
 from world.search.repairs import repairs_do_no_harm
 from world.search.stage import play, sleeps_well
 from world.search.statuses import complaint_in, status_follows_the_cluster, updates_end
@@ -177,7 +177,7 @@ def comes_to_rest(record: Record, end: int) -> Iterator[Broken]:
             or engine_downloaded_them(record, rest)
         ):
             yield Broken("5. weights are left on a disk", rest.step, rest.name, str(rest.weights))
-        if stays_awake(rest.services[-1]):
+        if stays_awake(rest.services[-1], COOLING):
             continue  # the owner pays for a replica without demand
         # A failure that may pass is tried again.
         is_failing = any(map(complaint_in, record.statuses(rest.name, rest.at - REST, rest.at)))
@@ -199,10 +199,8 @@ def comes_to_rest(record: Record, end: int) -> Iterator[Broken]:
             )
     if max(record.deliveries.values(), default=0) > 1:
         yield Broken("5. a request reaches two engines", end, "", str(record.deliveries.most_common(1)))
-    versions = [each for visit in record.visits for each in visit.versions]
-    is_retained = any(field(each.get(name, {}), "cache.retain") for each in versions for name in SERVICES)
     for obj in record.left_behind:
-        if not (is_retained and obj["kind"] == "PersistentVolumeClaim"):  # the owner asked to keep it
+        if not owner_retains_it(record, obj):
             yield Broken("5. an object is left behind", end, obj["metadata"]["name"], obj["kind"])
 
 
@@ -221,14 +219,12 @@ def keys_are_missing(case: Case) -> bool:
 
 
 def others_keep_the_accelerators(case: Case) -> bool:
-    """Another model has the accelerators, and its settings or yours say that it need not yield."""
+    """Another model has the accelerators. It need not yield, or it is in use and has a higher priority."""
     visit = case.visit
-    rivals = [visit.manifests[name] for name in visit.rivals]
-    if rivals and any(field(each, "scaling.turns") is False for each in (visit.service, *rivals)):
+    in_use = {each.name for each in case.record.requests if each.sent_at <= visit.at <= each.ended_at}
+    if any(outranks(visit.manifests[name], visit.service) for name in visit.rivals & in_use):
         return True
-    settings = ("min", "schedules", "priority", "minRunTime", "yieldAfterIdle")
-    paths = [KEEP, *(f"scaling.{name}" for name in settings)]
-    return any(field(each, path) for each in rivals for path in paths)
+    return any(need_not_yield(visit.manifests[name], visit.service) for name in visit.rivals)
 
 
 def cache_needs_consent(case: Case) -> bool:
@@ -318,7 +314,7 @@ def old_weights_are_on_the_volume(case: Case) -> bool:
 
 def has_a_fallback(case: Case) -> bool:
     """You named another model to answer in its place."""
-    return any(field(each.get(name, {}), "endpoint.fallback") for each in case.versions for name in SERVICES)
+    return any(field(each, "endpoint.fallback") for each in case.services)
 
 
 def name_was_the_others(case: Case) -> bool:
@@ -327,6 +323,13 @@ def name_was_the_others(case: Case) -> bool:
     return any(
         each.answer.source == case.visit.answer.source for each in case.record.visits if each.name == other
     )
+
+
+def owner_retains_it(record: Record, obj: Object) -> bool:
+    """You set `cache.retain` for the service of this claim."""
+    _, manifests = record.versions[-1]
+    service = manifests.get(labels_of(obj).get(names.LABEL_LLMSERVICE), {})
+    return obj["kind"] == "PersistentVolumeClaim" and bool(field(service, "cache.retain"))
 
 
 def deletion_needs_consent(rest: Rest) -> bool:

@@ -57,8 +57,14 @@ def updates_end(record: Record) -> Iterator[Broken]:
 
 def operator_is_cut_off(record: Record, look: Look) -> bool:
     """The operator is down, or the API server fails it."""
-    faults = {each.step[0] for each in record.faults_in(look.at - LAG, look.at)}
-    return bool(faults & {"kill_operator", "api_errors", "late_watch"})
+    for fault in record.faults_in(look.at - LAG, look.at):
+        match fault.step:
+            case ("api_errors", *_):
+                return True
+            case ("kill_operator", seconds) | ("late_watch", _, seconds):
+                if look.at <= fault.began_at + seconds + LAG:
+                    return True
+    return False
 
 
 def start_is_not_asked_for(record: Record, rest: Rest) -> bool:

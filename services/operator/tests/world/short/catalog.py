@@ -9,14 +9,16 @@ from samples import OCI
 
 from world.search.edits import DAY, HOURS, mounting, variants
 from world.search.manifests import GATEWAY, KEEP
+from world.search.meanwhile import replica_had_its_drain
 from world.search.story import Changes
-from world.short import copies, settings
+from world.short import copies, excuses, settings, turns
 from world.short.incident import (
     ASLEEP,
     AWAKE,
     Incident,
     Setup,
     damage,
+    disturbed,
     gateway,
     image,
     runtime,
@@ -36,22 +38,27 @@ _TIME_SLICED = {"accelerator.sharing": {"timeSliced": True, "deviceMemory": "24G
 _REFUSED = {"runtime.name": "none"}
 _RETRY = f"annotations.{names.ANNOTATION_RETRY_UPDATE}"
 
-_CUT = "a running answer ends with its engine"
-_NO_GPU = "no GPU works"
-_ONLY_REQUESTS_SHOW = "only failed requests show the fault"
-_NO_WAY_BACK = "the edit can't work, and its owner allows no rollback"
-_NO_WEIGHTS = "the weights are nowhere to be had"
-_SLEEPS = "its owner keeps it asleep"
-_TAKEN = "the owner lets another model keep the only GPU"
-_NO_KEYS = "the keys that its owner asks for don't exist"
+_CUT = (excuses.engine_ended,)
+_NO_GPU = (excuses.gpu_is_away,)
+_ONLY_REQUESTS_SHOW = (excuses.only_requests_show_it,)
+_NO_WAY_BACK = (excuses.first_edit_cannot_work,)
+_NO_WEIGHTS = (excuses.hub_is_down,)
+_SLEEPS = (excuses.owner_keeps_it_asleep,)
+_NO_KEYS = (excuses.keys_do_not_exist,)
+
+_CRASHES = r"(ended with|last) exit code 1\b"
+_NO_RUNTIME = "InferenceRuntime 'none' does not exist"
+_NO_NODE = "no ready node with .* suits its selectors"
 
 _NEW_IMAGE = Incident("new image", image("2"))
 _NEW_WEIGHTS = Incident("new weights", weights("new"))
-_CRASHING_IMAGE = Incident("crashing image", image("crashes"), cause="exit code 1|initialization failed")
-_MISSING_IMAGE = Incident("missing image", image("none"), cause="engine:none")
-_FAILING_IMAGE = Incident("image that answers 500", image("500"), cause="500")
-_MISSING_WEIGHTS = Incident("missing weights", weights("none"), cause="org/none")
-_TOO_LARGE = Incident("too many GPUs", service({"resources.accelerators": 2}), cause="gpu|Kueue")
+_CRASHING_IMAGE = Incident("crashing image", image("crashes"), cause=_CRASHES)
+_MISSING_IMAGE = Incident("missing image", image("none"), cause="engine:none .*can't be pulled")
+_FAILING_IMAGE = Incident("image that answers 500", image("500"), cause="status 500")
+_MISSING_WEIGHTS = Incident("missing weights", weights("none"), cause="org/none does not exist")
+_TOO_LARGE = Incident(
+    "too many GPUs", service({"resources.accelerators": 2}), cause="needs 2 of nvidia.com/gpu"
+)
 _LOST_NODE = Incident("node down", [("lose_node", 0), ("pause", 60)], unanswered=_CUT, lasts=600)
 _REMOVED_NODE = Incident("node removed", [("remove_node", "chat")], unanswered=_CUT)
 _BROKEN_GPU = Incident("broken GPU", [("break_gpu", "chat")], states=(ASLEEP,))
@@ -72,15 +79,6 @@ def _awake(incident: Incident) -> Incident:
 def _unasked(incident: Incident) -> Incident:
     """Leave the operator the time to act before any request comes."""
     return replace(incident, steps=[*incident.steps, ("pause", 240), ("look",)])
-
-
-def _disturbed(incident: Incident) -> list[Incident]:
-    """Play it once while each write fails at first, and once while the operator keeps losing its memory."""
-    troubles = {"failing writes": ("fail_each_write_once",), "restarts": ("keep_restarting_operator", 6, 25)}
-    return [
-        replace(incident, name=f"{incident.name} amid {name}", steps=[step, *incident.steps])
-        for name, step in troubles.items()
-    ]
 
 
 _GOOD_UPDATES = [
@@ -109,25 +107,43 @@ _BAD_UPDATES = [
     _MISSING_WEIGHTS,
     _TOO_LARGE,
     Incident("image that fails only chats", image("fails-chats"), cause="chat/completions with status 500"),
-    _asleep(Incident("image without a chat template", image("no-template"), cause="updatePolicy to Replace")),
-    Incident("image that never loads", image("hangs"), cause="activationTimeout"),
-    Incident("image that never answers", image("mute"), cause="test request"),
-    _asleep(Incident("image that fills the disk", image("fills-disk"), cause="ephemeral-storage")),
     _asleep(
-        Incident("unknown flag", service({"runtime.argsOverride": ["--max-modle-len"]}), cause="exit code 2")
+        Incident(
+            "image without a chat template",
+            image("no-template"),
+            cause="chat/completions with status 400.*updatePolicy to Replace",
+        )
+    ),
+    Incident("image that never loads", image("hangs"), cause="not ready within scaling.activationTimeout"),
+    Incident("image that never answers", image("mute"), cause="did not answer a test request"),
+    _asleep(
+        Incident("image that fills the disk", image("fills-disk"), cause="low on resource: ephemeral-storage")
+    ),
+    _asleep(
+        Incident(
+            "unknown flag",
+            service({"runtime.argsOverride": ["--max-modle-len"]}),
+            cause="exit code 2; the engine refuses an argument",
+        )
     ),
     _awake(Incident("too little memory", service({"resources.memory": "256Mi"}), cause="out of memory")),
     _awake(
         Incident(
             "missing ConfigMap",
             runtime({"podTemplate": mounting(configMap={"name": "none"})}),
-            cause='"none"',
+            cause='configmap "none" not found',
         )
     ),
-    Incident("missing runtime", service({"runtime.name": "none"}), cause="none"),
-    _awake(Incident("weights that kill the engine", weights("deadly"), cause="test request")),
-    _asleep(Incident("weights without their token", weights("gated"), cause="credentials")),
-    _asleep(Incident("weights too large for the cache", weights("large"), cause="cache.size")),
+    Incident("missing runtime", service({"runtime.name": "none"}), cause=_NO_RUNTIME),
+    _awake(
+        Incident(
+            "weights that kill the engine", weights("deadly"), cause="At a test request, the new engine ended"
+        )
+    ),
+    _asleep(Incident("weights without their token", weights("gated"), cause="org/gated needs credentials")),
+    _asleep(
+        Incident("weights too large for the cache", weights("large"), cause="don't fit.*Raise cache.size")
+    ),
 ]
 _DAMAGE = [
     _CUT_WEIGHTS,
@@ -163,7 +179,7 @@ _FAULTS = [
         )
     ),
     Incident("crash", [("crash", "chat")], unanswered=_CUT, states=(AWAKE,)),
-    replace(_LOST_NODE, cause="NodeLost.*gpu-1", unanswered=_NO_GPU),
+    replace(_LOST_NODE, cause="NodeLost.*gpu-1", unanswered=_CUT + _NO_GPU),
     replace(_BROKEN_GPU, cause="node gpu-1.*accelerator", unanswered=_NO_GPU),
 ]
 _TROUBLED_UPDATES = [
@@ -172,16 +188,16 @@ _TROUBLED_UPDATES = [
         Incident(
             "update that fails twice",
             [*image("crashes"), ("ask", "chat"), ("pause", 2400)],
-            cause="exit code 1",
+            cause=_CRASHES,
         )
     ),
     Incident(
         "update while the hub is down", [("outage", "hub"), *weights("new"), ("pause", 3600), ("rest",)]
     ),
     _awake(Incident("update while writes fail", [("api_errors", "patch", 500, 5), *image("2")])),
-    *_disturbed(_awake(_NEW_WEIGHTS)),
-    *_disturbed(_asleep(_CRASHING_IMAGE)),
-    *_disturbed(_asleep(_CUT_WEIGHTS)),
+    *disturbed(_awake(_NEW_WEIGHTS)),
+    *disturbed(_asleep(_CRASHING_IMAGE)),
+    *disturbed(_asleep(_CUT_WEIGHTS)),
     _asleep(Incident("repair amid late Jobs", [("late_watch", "Job", 90), *damage("empty")])),
     _asleep(Incident("repair amid failing deletions", [("api_errors", "delete", 500, 3), *damage("empty")])),
     _asleep(Incident("update amid refusals", [("api_errors", "create", 403, 5), *weights("new"), ("rest",)])),
@@ -241,7 +257,7 @@ _WITHOUT_A_POLICY = [
     Incident(
         "new weights without consent",
         service({"cache.replace": False, "model.source.uri": "hf://org/new"}),
-        cause="cache.replace",
+        cause="was made for hf://org/model.*cache.replace",
     ),
     Incident("shared storage", service({"cache.strategy": "SharedPVC", "cache.storageClassName": "shared"})),
     _asleep(Incident("shared claim", service({"cache.strategy": "SharedPVC", "cache.claimName": "models"}))),
@@ -257,11 +273,15 @@ _WITHOUT_A_POLICY = [
         )
     ),
     _awake(Incident("room for two replicas", service(_SCALING))),
-    _asleep(Incident("reserved field", service({"model": {"catalogRef": "model"}}), cause="catalogRef")),
+    _asleep(
+        Incident(
+            "reserved field", service({"model": {"catalogRef": "model"}}), cause="catalogRef is reserved"
+        )
+    ),
     Incident(
         "replica replaced that never turned ready",
         [*runtime({"health.readiness.httpGet.port": 9}), ("send", "chat", 280), ("pause", 60), ("undo",)],
-        unanswered="the answer outlasts the drain that its owner allows",
+        unanswered=(replica_had_its_drain,),
         states=(ASLEEP,),
     ),
     Incident("policy added", service({"updatePolicy": "Verify"}), restarts=False),
@@ -269,20 +289,20 @@ _WITHOUT_A_POLICY = [
         Incident(
             "cold requests rejected",
             [*service({"endpoint.coldStart.mode": "reject"}), ("pause", 30)],
-            unanswered="its owner has them rejected",
+            unanswered=(excuses.owner_rejects_cold_requests,),
         )
     ),
     _asleep(
         Incident(
             "lost weights while the hub is down",
             [("outage", "hub"), *damage("empty")],
-            cause="PrewarmFailed",
+            cause="could not be downloaded: hf://org/model: status 429",
             unanswered=_NO_WEIGHTS,
             lasts=900,
         )
     ),
     _BEGINS_TO_FAIL,
-    *_disturbed(_BEGINS_TO_FAIL),
+    *disturbed(_BEGINS_TO_FAIL),
     Incident(
         "engine hangs",
         [
@@ -301,13 +321,13 @@ _KEYS_CHANGED = Incident(
 _EMPTIED_KEYS = Incident(
     "Secret emptied for a time",
     [("empty_secret", "keys"), ("pause", 300), ("rest",)],
-    cause="key",
+    cause="finds no API key.*keys",
     restarts=False,
     states=(ASLEEP,),
 )
 _ACCESS = [
     _KEYS_CHANGED,
-    *_disturbed(_awake(_KEYS_CHANGED)),
+    *disturbed(_awake(_KEYS_CHANGED)),
     _EMPTIED_KEYS,
     _asleep(
         Incident("made public", [*service({"endpoint": {"public": True}}), ("pause", 30)], restarts=False)
@@ -315,7 +335,7 @@ _ACCESS = [
     Incident(
         "misspelt key",
         service({"endpoint.authentication.secretRef.key": "keyz"}),
-        cause="keyz",
+        cause="finds no API key.*keyz",
         unanswered=_NO_KEYS,
     ),
     _asleep(Incident("lost Secret", [("lose_secret", "keys")], restarts=False)),
@@ -328,27 +348,27 @@ _ACCESS = [
     Incident(
         "trust withdrawn by a bad edit",
         service({"runtime.argsOverride": ["--max-modle-len"]}),
-        cause="no rollback",
+        cause="exit code 2.*no rollback",
         unanswered=_NO_WAY_BACK,
     ),
     _asleep(
         Incident(
             "trust withdrawn by a refused edit",
             service(_REFUSED | {"runtime.argsOverride": None}),
-            cause="none",
+            cause=_NO_RUNTIME,
             unanswered=_NO_WAY_BACK,
         )
     ),
     Incident(
         "confined to absent kinds",
         runtime({"accelerator.nodeSelectorIn": {"card": ["l4", "a10g"]}}),
-        cause="node",
+        cause=f"{_NO_NODE}.*nodeSelectorIn",
         unanswered=_NO_WAY_BACK,
     ),
     Incident(
         "confined to no node",
         runtime({"accelerator.nodeSelector": {"pool": "none"}}),
-        cause="node",
+        cause=f"{_NO_NODE}.*nodeSelector,",
         unanswered=_NO_WAY_BACK,
     ),
 ]
@@ -372,58 +392,33 @@ _BEHIND_A_GATEWAY = [
     Incident("gateway deleted", [("delete_gateway",)], restarts=False),
     _asleep(_FAILING_IMAGE),
 ]
-_BOTH_ASKED = Incident("both are asked", [("send", "code", 200), ("pause", 40), ("look",)])
-_TURNS = [
-    _BOTH_ASKED,
-    *_disturbed(_awake(_BOTH_ASKED)),
-    _awake(Incident("rival has priority", [("edit", "code", {"scaling.priority": 5}), *_BOTH_ASKED.steps])),
-    _awake(Incident("settings of turns", [*service(settings.OF_TURNS), ("send", "code", 100)])),
-    _asleep(
-        Incident(
-            "rival takes no turns",
-            [("edit", "code", {"scaling.turns": False}), ("ask", "code")],
-            unanswered=_TAKEN,
-        )
-    ),
-    _asleep(
-        Incident(
-            "rival is kept awake", [("edit", "code", {"scaling.min": 1}), ("pause", 60)], unanswered=_TAKEN
-        )
-    ),
-    _asleep(
-        Incident(
-            "rival is kept warm",
-            [("edit", "code", {"scaling.keepWarm": "1h"}), ("ask", "code"), ("pause", 600)],
-        )
-    ),
-    _asleep(Incident("fallback", [*service(settings.OF_THE_FALLBACK), ("ask", "code")])),
-]
 _ADAPTERS = [
-    Incident("base that takes no adapters", weights("no-lora"), cause="exit code 1"),
+    Incident("base that takes no adapters", weights("no-lora"), cause=_CRASHES),
     Incident("adapters swapped", service({"variants": variants(sql="law", law="sql")})),
     _awake(Incident("adapter removed", service({"variants": variants(sql="sql")}))),
     Incident("adapter of a larger rank", [("retrain", "chat", "sql", "larger")]),
     Incident("broken adapter", [("retrain", "chat", "sql", "broken")], restarts=False),
     Incident("refused adapter", [("retrain", "chat", "sql", "refused")], restarts=False),
     _asleep(
-        Incident("base that they don't fit", weights("other"), unanswered="no adapter fits the new base")
+        Incident("base that they don't fit", weights("other"), unanswered=(excuses.adapter_does_not_fit,))
     ),
     _asleep(
         Incident(
             "adapter removed by a refused edit",
             service(_REFUSED | {"updatePolicy": None, "variants": variants(sql="sql")}),
-            cause="none",
+            cause=_NO_RUNTIME,
         )
     ),
 ]
 _RETRY_IS_DUE = Incident(
     "retry is due while it serves",
     [*image("crashes"), ("pause", 1200)],
-    cause="exit code 1",
+    cause=_CRASHES,
     states=(AWAKE,),
 )
 _ON_TWO_NODES = [
-    _LOST_NODE,
+    _asleep(_LOST_NODE),
+    _awake(replace(_LOST_NODE, cause="until Kubernetes detaches", unanswered=(*_CUT, excuses.disk_is_held))),
     _BROKEN_GPU,
     _awake(_NEW_WEIGHTS),
 ]
@@ -455,22 +450,14 @@ _SHARE = Incident(
 _QUEUE = Incident(
     "missing queue",
     runtime({"accelerator.scheduler": {"name": "volcano", "queue": "none"}}),
-    cause="queue",
+    cause="Volcano queue none does not exist",
     unanswered=_NO_WAY_BACK,
 )
+_BEYOND_THE_QUOTA = _awake(replace(_TOO_LARGE, cause="exceeded quota: accelerators.*gpu=2"))
+_BEYOND_THE_QUEUE = _awake(replace(_TOO_LARGE, cause="quota leaves no room .*queue team"))
 _PINNED = _GUARDED | {"scaling.min": 1}
-_CONTESTED = Incident(
-    "update while a rival waits",
-    service({"resources.cpu": "2"}),
-    cause="another model",
-    unanswered=_TAKEN,
-    states=(AWAKE,),
-)
-_SHARED_UPDATE = replace(_CONTESTED, name="new image for both", steps=image("2"))
 _STRANDED = replace(_REMOVED_NODE, steps=[*service({"cache.replaceStranded": True}), *_REMOVED_NODE.steps])
-_UNPROVABLE = Incident(
-    "more CPU", service({"resources.cpu": "2"}), cause="test request", lasts=300, states=(AWAKE,)
-)
+_UNPROVABLE = Incident("more CPU", service({"resources.cpu": "2"}), lasts=300, states=(AWAKE,))
 
 
 def _pinned_on(tag: str) -> dict[str, Changes]:
@@ -508,7 +495,7 @@ SETUPS = [
         "turns",
         "one GPU",
         {GATEWAY: {}, "chat": _SELECTED, "code": _SELECTED | {"model.source.uri": "hf://org/other"}},
-        _TURNS,
+        turns.ON_ONE_GPU,
     ),
     Setup(
         "adapters",
@@ -523,8 +510,8 @@ SETUPS = [
         _USUAL,
         [
             _STRANDED,
-            replace(_BROKEN_GPU, unanswered=copies.ONLY_ONE),
-            _asleep(replace(_LOST_NODE, unanswered=copies.ONLY_ONE)),
+            replace(_BROKEN_GPU, unanswered=_NO_GPU),
+            _asleep(replace(_LOST_NODE, unanswered=_NO_GPU)),
             *copies.WITH_ONE_COPY,
         ],
     ),
@@ -574,25 +561,35 @@ SETUPS = [
         "two always awake",
         "one GPU",
         _USUAL | {"chat": _PINNED, "code": _PINNED},
-        [_CONTESTED, _SHARED_UPDATE],
+        turns.BOTH_ALWAYS_AWAKE,
     ),
     Setup(
         "two replicas",
         "two nodes",
         _USUAL | {"chat": {"cache.strategy": "None", "scaling.min": 2, "scaling.max": 2}},
-        [_ONE_FAILS, *_disturbed(_ONE_FAILS)],
+        [_ONE_FAILS, *disturbed(_ONE_FAILS)],
     ),
-    Setup("engine that refuses probes", "one GPU", _pinned_on("refuses-probes"), [_UNPROVABLE]),
-    Setup("engine that fails probes", "one GPU", _pinned_on("fails-probes"), [_UNPROVABLE]),
+    Setup(
+        "engine that refuses probes",
+        "one GPU",
+        _pinned_on("refuses-probes"),
+        [replace(_UNPROVABLE, cause="test request .*with status 400")],
+    ),
+    Setup(
+        "engine that fails probes",
+        "one GPU",
+        _pinned_on("fails-probes"),
+        [replace(_UNPROVABLE, cause="test request with status 500")],
+    ),
     Setup(
         "engine that ignores probes",
         "one GPU",
         _pinned_on("ignores-probes"),
-        [replace(_UNPROVABLE, lasts=7200)],
+        [replace(_UNPROVABLE, cause="did not answer a test request", lasts=7200)],
     ),
     Setup("rented GPUs", "rented GPUs", _USUAL, [_NEW_IMAGE]),
-    Setup("quota", "quota", _USUAL, [_awake(_NEW_IMAGE), _awake(_TOO_LARGE)]),
+    Setup("quota", "quota", _USUAL, [_awake(_NEW_IMAGE), _BEYOND_THE_QUOTA]),
     Setup("HAMi", "HAMi", _USUAL, [_SHARE]),
-    Setup("Kueue", "Kueue", _USUAL, [_awake(_NEW_IMAGE), _awake(_TOO_LARGE)]),
+    Setup("Kueue", "Kueue", _USUAL, [_awake(_NEW_IMAGE), _BEYOND_THE_QUEUE]),
     Setup("Volcano", "Volcano", _USUAL, [_awake(_NEW_IMAGE), _QUEUE]),
 ]

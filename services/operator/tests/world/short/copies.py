@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from functools import partial
 
+from world.short.excuses import engine_ended, gpu_is_away, hub_is_down
 from world.short.incident import ASLEEP, AWAKE, Incident, service, weights
 
 TWO = {"cache.maxCopies": 2}
-ONLY_ONE = "its owner allows no copy of the cache on another node"
 
 _ASK = ("ask", "chat")
 _SLEEP = ("pause", 1000)
@@ -22,7 +22,7 @@ _TRAFFIC = [("send", "chat", 5), ("pause", 40)] * 4
 _lasting = partial(Incident, lasts=600, states=(ASLEEP,))
 
 WITH_ONE_COPY = [
-    _lasting("GPU taken", [_TRAINING], unanswered=ONLY_ONE),
+    _lasting("GPU taken", [_TRAINING], unanswered=(gpu_is_away,)),
     _lasting("copies allowed while it waits", [_TRAINING, ("send", "chat", 1), ("pause", 30), *service(TWO)]),
     Incident("copies allowed", service(TWO), restarts=False, states=(AWAKE,)),
 ]
@@ -34,7 +34,7 @@ ON_LOCAL_DISKS = [
     _lasting(
         "node down",
         [("lose_node", 0), ("pause", 60)],
-        unanswered="an answer ends with its engine",
+        unanswered=(engine_ended,),
         states=(AWAKE,),
     ),
     _lasting("node of a copy removed", [*_MOVE, ("check",), _SLEEP, ("remove_node", "chat")]),
@@ -43,13 +43,13 @@ ON_LOCAL_DISKS = [
     _lasting(
         "rollback while a node is away",
         [*_MOVE, *weights("corrupt"), ("pause", 200), *_MOVE_BACK],
-        cause="exit code 1",
+        cause="ended with exit code 1",
     ),
     _lasting("new weights while its node is away", [_CORDON, *weights("new")]),
     _lasting(
         "copy fails",
         [("outage", "hub"), _TRAINING],
-        unanswered="the weights can't be brought to the free GPU",
+        unanswered=(hub_is_down,),
     ),
     _lasting("no longer allowed", [*_MOVE, *service({"cache.maxCopies": None}), _SLEEP]),
     _lasting("GPU taken amid restarts", [("keep_restarting_operator", 8, 23), _TRAINING]),

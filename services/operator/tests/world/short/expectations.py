@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from world.search.manifests import field, runtime_of
 from world.search.record import Broken, Record, template_of
 from world.search.statuses import complaint_in, lasting_failures
+from world.short.excuses import adapter_was_removed, first_edit_cannot_work
 from world.short.incident import Incident
 
 Findings = Iterator[tuple[str, object]]
@@ -31,9 +32,9 @@ def requests_are_answered(incident: Incident, record: Record) -> Findings:
     if not record.visits[0].answer.ok:
         yield "14. a new service doesn't answer", record.visits[0].answer
     for request in record.requests:
-        # A check also asks for the adapters that were removed.
-        is_unknown = request.model is not None and request.answer.status == 404
-        if not (request.answer.ok or incident.unanswered or is_unknown):
+        if request.answer.ok:
+            continue
+        if not any(applies(record, request) for applies in (adapter_was_removed, *incident.unanswered)):
             yield "14. a request is not answered", request.answer
 
 
@@ -44,7 +45,7 @@ def good_edit_arrives(incident: Incident, record: Record) -> Findings:
     status = record.statuses("chat")[-1]
     if complaint := complaint_in(status):
         yield "15. the status stays red", complaint
-    elif not (record.faults or incident.unanswered):
+    elif not (record.faults or first_edit_cannot_work in incident.unanswered):
         for reason in lasting_failures(record, "chat"):
             yield "15. a good edit turns the status red", reason
     manifests = record.versions[-1][1]
@@ -60,6 +61,8 @@ def good_edit_arrives(incident: Incident, record: Record) -> Findings:
 
 def cause_is_named(incident: Incident, record: Record) -> Findings:
     """16. The status turns red, and names the cause."""
+    if not incident.cause:
+        return
     complaints = set(map(complaint_in, record.statuses("chat", record.step_ends[0])))
     if not any(re.search(incident.cause, each) for each in complaints):
         yield "16. no red status names the cause", sorted(complaints)

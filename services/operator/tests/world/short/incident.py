@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from world.search.story import Changes, Step
+from world.short.excuses import Excuse
 
 ASLEEP = "asleep"
 AWAKE = "awake"
@@ -17,11 +18,11 @@ class Incident:
     name: str
     steps: list[Step]
     cause: str = ""
-    """A pattern for what a red status must name. Without one, the story must end green and as written."""
+    """A pattern for a red status, which fits no other cause. Without one, the story must end green."""
     restarts: bool = True
     """Whether it concerns the engine."""
-    unanswered: str = ""
-    """Why no program could answer each request, or how the owner has forbidden that."""
+    unanswered: tuple[Excuse, ...] = ()
+    """Why no program could answer certain requests, or how the owner has forbidden that."""
     lasts: float = 0
     """The seconds between the request that meets it and the check."""
     states: tuple[str, ...] = (ASLEEP, AWAKE)
@@ -62,3 +63,12 @@ def weights(repository: str) -> list[Step]:
 
 def damage(how: str) -> list[Step]:
     return [("damage", "chat", how)]
+
+
+def disturbed(incident: Incident) -> list[Incident]:
+    """Play it once while each write fails at first, and once while the operator keeps losing its memory."""
+    troubles = {"failing writes": ("fail_each_write_once",), "restarts": ("keep_restarting_operator", 6, 25)}
+    return [
+        replace(incident, name=f"{incident.name} amid {name}", steps=[step, *incident.steps])
+        for name, step in troubles.items()
+    ]

@@ -81,7 +81,7 @@ def _answer(answer: Answer) -> str:
     if answer.ok:
         what = f"{answer.source.partition('@')[0].rpartition('/')[2]}:{answer.image.rpartition(':')[2]}"
     else:
-        what = " ".join([str(answer.status), *re.findall(r'"code":"(\w+)"', answer.text)])
+        what = f"{answer.status} {answer.code}".strip()
     return f"{what} in {answer.seconds:.0f} s"
 
 
