@@ -34,7 +34,9 @@ class Recording:
         return stories
 
     def compare(self, name: str, record: Record) -> Iterable[Broken]:
-        return differences(self.summarize(record), self.stories.get(name, []))
+        if name not in self.stories:
+            return [Broken("the story is not recorded", None, "", self.file.name)]
+        return differences(self.summarize(record), self.stories[name])
 
     def accept(self, name: str, record: Record) -> None:
         self.stories[name] = self.summarize(record)
