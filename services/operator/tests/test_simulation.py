@@ -7,10 +7,12 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from noctaya_operator.decide.copies import effects
+from noctaya_operator.decide.repair import retry
 from noctaya_operator.judge.copies.inventory import Inventory
 from world.damage import Cache
 from world.kubernetes.containers import Container
@@ -19,18 +21,19 @@ from world.programs import agent, lora
 from world.search import Story, broken_rules
 from world.search.edits import MEANINGFUL, fields_of
 from world.search.faults import Faults
-from world.search.manifests import KINDS, changed
+from world.search.manifests import KEEP, KINDS, changed, minimal, need_not_yield
 from world.search.record import Broken
 from world.search.shrinking import shrink
 from world.search.sites import SITES
-from world.search.stage import first_manifests
+from world.search.stage import first_manifests, play
 from world.search.stories import STEPS, story_of
 from world.search.story import Changes
-from world.short import outcomes
+from world.short import excuses, outcomes
+from world.short.expectations import unmet
 from world.short.incident import ASLEEP, AWAKE
 from world.short.known_faults import KNOWN_FAULTS, beyond_the_known
 from world.short.recordings import RECORDINGS, Recording
-from world.short.stories import pairs, singles
+from world.short.stories import ShortStory, pairs, singles
 
 STEPS_IN_USE = [step for each in singles() for step in each.story.steps]
 
@@ -195,6 +198,51 @@ def test_a_careless_operator_breaks_the_rules_for_copies(monkeypatch: pytest.Mon
     story = Story("two nodes with disks", objects, [("pause", 1000), ("cordon", "chat"), ("ask", "chat")])
 
     assert {each.rule.partition(".")[0] for each in broken_rules(story)} >= {"19", "20", "21"}
+
+
+@pytest.mark.parametrize(
+    ("holder", "waiting", "keeps"),
+    [
+        ({"scaling.priority": -1}, {}, False),
+        ({"scaling.minRunTime": "10m", "scaling.yieldAfterIdle": "45s"}, {}, False),
+        ({KEEP: "asleep"}, {}, False),
+        ({"scaling.min": 1}, {"scaling.priority": 1}, False),
+        ({"scaling.min": 1}, {}, True),
+        ({KEEP: "awake"}, {"scaling.priority": 1}, True),
+        ({}, {"scaling.turns": False}, True),
+    ],
+)
+def test_only_some_settings_excuse_a_rival(holder: Changes, waiting: Changes, keeps: bool) -> None:
+    assert need_not_yield(changed(minimal("code"), holder), changed(minimal("chat"), waiting)) == keeps
+
+
+def test_an_excuse_covers_only_the_requests_that_it_explains() -> None:
+    short = single("Rollback: node down, awake")
+    record = play(short.story)
+    only_the_cut = replace(short.incidents[0], unanswered=(excuses.engine_ended,))
+
+    (broken,) = unmet(only_the_cut, record)
+
+    assert "activation_failed" in broken.evidence
+
+
+@pytest.mark.release
+@pytest.mark.parametrize(
+    ("name", "target", "value", "rule"),
+    [
+        ("passing faults: driver is reinstalled", f"{retry.__name__}._may_retry", lambda *_: False, "24"),
+    ],
+)
+def test_a_program_that_waits_for_ever_breaks_a_rule(
+    monkeypatch: pytest.MonkeyPatch, name: str, target: str, value: object, rule: str
+) -> None:
+    monkeypatch.setattr(target, value)
+
+    assert rule in {each.rule.partition(".")[0] for each in broken_rules(single(name).story)}
+
+
+def single(name: str) -> ShortStory:
+    return next(each for each in singles() if each.name.startswith(name))
 
 
 def test_a_planted_fault_is_found_and_shrinks_to_a_test(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -21,11 +21,12 @@ from world.damage import Cache
 from world.files import File
 from world.keda import set_replicas
 from world.kubernetes.admission import create_pod
+from world.kubernetes.evictions import evict_from, keep_evicting
 from world.kubernetes.state import GPU, HOSTNAME, Node, Pod
 from world.kubernetes.storage import disk_of, provision
 from world.machine import monotonic
 from world.outside import Adapter
-from world.programs.client import Answer
+from world.programs.client import Answer, origin_in
 from world.wiring import WiredCluster
 
 CHAT = "/v1/chat/completions"
@@ -97,13 +98,11 @@ class World(WiredCluster):
     def uncordon(self, node: str) -> None:
         self.kubernetes.nodes.set_cordon(self.state.nodes[node], cordoned=False)
 
-    def drain(self, node: str) -> None:
-        """Cordon a node and evict its Pods, which get their grace periods."""
+    def drain(self, node: str) -> asyncio.Task[None]:
+        """Do as `kubectl drain` does. The result ends with the node's last Pod, or with an uncordon."""
         self.cordon(node)
-        for pod in list(self.state.pods.values()):
-            if pod.node is self.state.nodes[node]:
-                self.state.set_condition(pod, "DisruptionTarget", True, reason="EvictionByEvictionAPI")
-                self.state.delete_pod(pod)
+        evict_from(self.state, self.state.nodes[node])
+        return self.state.spawn(keep_evicting(self.state, self.state.nodes[node]))
 
     # Other people
 
@@ -141,6 +140,7 @@ class World(WiredCluster):
         user: str = "",
         seconds: float = 1,
         patience: float = 3600,
+        stream: bool = False,
         path: str = CHAT,
         namespace: str = NAMESPACE,
     ) -> asyncio.Task[Answer]:
@@ -150,7 +150,7 @@ class World(WiredCluster):
         """
         members = {"messages": [{"role": "user", "content": "Hello"}], "seconds": seconds}
         members |= {"user": user or str(next(self.state.numbers))} | ({"model": model} if model else {})
-        body = json.dumps(members).encode()
+        body = json.dumps(members | ({"stream": True} if stream else {})).encode()
         headers = {"Host": f"{name}.{namespace}.svc", "Content-Type": "application/json"}
         headers |= {"Content-Length": str(len(body))} | ({"Authorization": f"Bearer {key}"} if key else {})
         return self.state.spawn(self._post(path, headers, body, patience))
@@ -170,7 +170,7 @@ class World(WiredCluster):
             self.clock.clients -= 1
             self.clock.stir()
         response = (caller.status, caller.body.decode(), monotonic() - began)
-        if caller.status == 200 and (origin := json.loads(caller.body).get("origin")):
+        if caller.status == 200 and (origin := origin_in(caller.body)):
             pod = self.state.history[origin["pod"] - 1]
             adapters = tuple(Adapter(**each) for each in origin["adapters"])
             return Answer(*response, pod, origin["source"], origin["commit"], adapters)

@@ -23,7 +23,7 @@ def collect_garbage(state: State) -> None:
             continue
         kept = [each for each in references if each["uid"] in solid]
         if not kept:
-            _delete(state, resource, obj)
+            delete(state, resource, obj)
         elif kept != references:
             state.update(resource, key, metadata={"ownerReferences": kept})
     for resource, _, obj in stored:
@@ -43,7 +43,8 @@ def _is_waiting(obj: Object) -> bool:
     return FOREGROUND in obj["metadata"].get("finalizers", ())
 
 
-def _delete(state: State, resource: Resource, obj: Object) -> None:
+def delete(state: State, resource: Resource, obj: Object) -> None:
+    """Delete an object. One with finalizers stays until they are released."""
     if not obj["metadata"].get("finalizers"):
         state.remove(resource, key_of(obj))
     elif "deletionTimestamp" not in obj["metadata"]:

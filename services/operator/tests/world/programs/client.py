@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import re
 from dataclasses import dataclass
+
+from noctaya_operator.kube.objects import Object
 
 from world.kubernetes.state import Pod
 from world.outside import Adapter
@@ -41,3 +44,11 @@ class Answer:
         applied = "".join(f" with training {each.training} of {each.source}" for each in self.adapters)
         what = f"{self.source}{applied} on {self.image}" if self.ok else self.text.strip()[:300]
         return f"{self.status} after {self.seconds:.0f} s: {what}"
+
+
+def origin_in(body: bytes) -> Object | None:
+    """Read who has given a whole answer. A stream says so in its last event."""
+    events = re.findall(rb"^data: ({.*})$", body, re.MULTILINE)
+    if not (events or body.startswith(b"{")):
+        return None
+    return json.loads(events[-1] if events else body).get("origin")

@@ -172,6 +172,8 @@ class Engine:
         self.lora = lora
         self._key = container.value("--api-key", container.env.get("VLLM_API_KEY", ""))
         self._slots: AbstractAsyncContextManager[None] = nullcontext()
+        if slots := container.value("--parallel", ""):
+            self.limit_slots(int(slots))
         self._warm_at: float | None = None
         self._ending = asyncio.get_running_loop().create_future()
 
@@ -212,11 +214,19 @@ class Engine:
             connection.reply(401, {"error": "Unauthorized"})
         elif path in (pages := self.lora.pages()):
             connection.reply(200, pages[path])
+        elif path == "/slots" and "--slots" in self._container.words:
+            connection.reply(200, [self._slot()])
         elif not body:
             connection.reply(404, {"detail": "Not Found"})
         else:
             members = json.loads(body) if body.startswith(b"{") else {}
             connection.answering = self._container.state.spawn(self._infer(connection, path, members))
+
+    def _slot(self) -> Object:
+        """Describe the work as llama-server does. Its count of a prompt's tokens stops when it hangs."""
+        is_processing = any(each.answering for each in self.connections)
+        tokens = int(monotonic()) if is_processing and self.defect is not Defect.NEVER_ANSWERS else 0
+        return {"id": 0, "is_processing": is_processing, "n_prompt_tokens_processed": tokens}
 
     async def _infer(self, connection: Connection, path: str, members: Object) -> None:
         try:
@@ -262,7 +272,11 @@ class Engine:
                 origin["commit"] = self._file.weights.commit
                 origin["adapters"] = list(map(asdict, adapters))
                 model = members.get("model", _model_argument(self._container))
-                connection.reply(200, {"model": model, "choices": [choice], "origin": origin})
+                answer = {"model": model, "choices": [choice], "origin": origin}
+                if members.get("stream"):
+                    connection.reply_with_event(answer | {"choices": [choice | {"delta": choice["message"]}]})
+                else:
+                    connection.reply(200, answer)
 
 
 def engines_in(pod: Pod) -> list[Engine]:

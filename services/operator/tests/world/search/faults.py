@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from math import inf
 
 from cluster import NAMESPACE
@@ -22,6 +23,8 @@ from world.search.manifests import (
     field,
 )
 from world.search.record import (
+    PATIENCE,
+    Departure,
     Fault,
     Record,
 )
@@ -94,7 +97,44 @@ class Faults:
     def drain(self, name: str) -> None:
         """The node on which a service ran last is cordoned, and its Pods are evicted."""
         for node in self._last_node(name):
-            self._hurt(destroys=True).drain(node)
+            self._follow(self._hurt(destroys=True).drain(node))
+
+    async def drain_gateways(self) -> None:
+        """The node `system` is drained and uncordoned. Its gateways then run on the nodes with GPUs."""
+        world = self._hurt()
+        leaving = world.drain("system")
+        self._follow(leaving)
+        await asyncio.wait([leaving], timeout=PATIENCE)
+        world.uncordon("system")
+
+    def _follow(self, leaving: asyncio.Task[None]) -> None:
+        departure = Departure(self._taking, monotonic())
+        self.record.departures.append(departure)
+        leaving.add_done_callback(lambda _: setattr(departure, "ended_at", monotonic()))
+
+    def reinstall_driver(self, name: str, seconds: float) -> None:
+        """A Pod that begins on a service's node in that time never gets its device."""
+        node = self.record.starts_of(name)[-1].pod.node
+        self._hurt()
+        node.reinstalls_driver = True
+        self._end_after(seconds, lambda: setattr(node, "reinstalls_driver", False))
+
+    def reboot(self, name: str, seconds: float) -> None:
+        """A service's node is down for that time."""
+        node = self.record.starts_of(name)[-1].pod.node
+        self._hurt(destroys=True).set_node(node.name, up=False)
+        self._end_after(seconds, lambda: self._world.set_node(node.name, up=True))
+
+    def _end_after(self, seconds: float, mend: Callable[[], None]) -> None:
+        fault = self.record.faults[-1]
+        fault.ends_by_itself = True
+
+        async def end() -> None:
+            await self._world.settle(seconds)
+            mend()
+            fault.ended_at = min(fault.ended_at, monotonic())
+
+        self._world.state.spawn(end())
 
     def occupy(self, name: str) -> None:
         """A training job asks for the GPUs of the node on which a service ran last."""

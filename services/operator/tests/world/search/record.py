@@ -179,12 +179,22 @@ class Fault:
     """Whether it takes away something that runs."""
     began_at: float
     ended_at: float = inf
+    ends_by_itself: bool = False
 
     def strikes(self, name: str) -> bool:
         """Tell whether it may take something from a service. The fault of a node strikes all of them."""
         if self.step[:1] in {("crash",), ("lose",), ("damage",)}:
             return self.destroys and (name in self.step or GATEWAY in self.step)
         return self.destroys
+
+
+@dataclass
+class Departure:
+    """A drain or a deletion, which lasts until its last Pod has gone."""
+
+    step: Step
+    began_at: float
+    ended_at: float = inf
 
 
 @dataclass
@@ -242,6 +252,7 @@ class Record:
     faults: list[Fault] = member(default_factory=list)
     requests: list[Request] = member(default_factory=list)
     stops: list[Stop] = member(default_factory=list)
+    departures: list[Departure] = member(default_factory=list)
     stalls: list[Stall] = member(default_factory=list)
     switches: list[Switch] = member(default_factory=list)
     deletions: list[Deletion] = member(default_factory=list)

@@ -37,6 +37,7 @@ from world.search.stage import play, sleeps_well
 from world.search.statuses import complaint_in, status_follows_the_cluster, updates_end
 from world.search.story import Story
 from world.search.variants import adapters_keep_their_names
+from world.search.waits import waits_end
 
 GPU_SHARE_AT_REST = 0.4
 """Enough for one further try of a failed update."""
@@ -68,6 +69,7 @@ def broken_in(story: Story, record: Record) -> list[Broken]:
         )
     found += [*answers_are_finished(record), *working_replicas_stay(record), *repairs_do_no_harm(record)]
     found += [*status_follows_the_cluster(record), *updates_end(record), *copies_serve_the_model(record)]
+    found += waits_end(record)
     return [*found, *adapters_keep_their_names(record), *comes_to_rest(record, len(story.steps))]
 
 

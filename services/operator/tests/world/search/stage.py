@@ -11,6 +11,7 @@ from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.objects import Object, annotations_of
 
 from world import GPU, Answer, Node, Pod, World, simulated
+from world.kubernetes.evictions import empty_namespace
 from world.machine import monotonic, timestamp
 from world.outside import Defect
 from world.programs.engine import engines_in
@@ -43,7 +44,7 @@ from world.search.record import (
     VariantVisit,
     Visit,
 )
-from world.search.sites import SECRETS, SITES
+from world.search.sites import SECRETS, SITES, furnish
 from world.search.story import Changes, Step, Story
 from world.search.witness import Witness, is_noctayas, notices_on
 from world.trace import note
@@ -164,6 +165,24 @@ class Stage(Faults):
         await self._world.user.delete(resource, NAMESPACE, GATEWAY)
         await self.apply(manifests)
 
+    async def delete_and_restore(self, what: str) -> None:
+        """Delete a service or the `namespace`, wait until its Pods have gone, and apply all again."""
+        world = self._hurt()
+        pods = [pod for pod in world.state.pods.values() if pod.key.namespace == NAMESPACE]
+        if what == "namespace":
+            world.server.terminating_namespaces.add(NAMESPACE)
+            empty_namespace(world.state, NAMESPACE, spared="models")
+        else:
+            pods = [pod for pod in pods if pod.name.startswith(what)]
+            await world.user.delete(LLM_SERVICES, NAMESPACE, what)
+        leaving = world.state.spawn(world.state.until(lambda: all(pod.has_ended for pod in pods)))
+        self._follow(leaving)
+        await leaving
+        world.server.terminating_namespaces.clear()
+        furnish(world)
+        await self.apply(self._versions[-1])
+        await self.pause(LAG)
+
     async def stop(self, name: str) -> None:
         """Do as `noctaya stop` does."""
         await self.edit(name, {f"annotations.{names.ANNOTATION_STOP}": timestamp()})
@@ -203,6 +222,17 @@ class Stage(Faults):
         self._sent.append(spawn(self._request(name, seconds)))
         self._sent += [spawn(self._request(name, 1, each)) for each in adapters_of(self._versions[-1][name])]
 
+    def stream(self, name: str, seconds: float) -> None:
+        """Ask for a stream whose first token takes that long. Heartbeats keep its client waiting."""
+        self._sent.append(self._world.state.spawn(self._request(name, seconds, stream=True)))
+
+    async def keep_asking(self, name: str, seconds: float) -> None:
+        """Ask until the model answers, or for so long."""
+        deadline = monotonic() + seconds
+        while monotonic() < deadline:
+            if (await self.ask(name)).ok:
+                return
+
     async def give_up(self, name: str, times: int) -> None:
         """So many clients leave after 30 s, one after another. No rule asks for their answers."""
         for _ in range(times):
@@ -221,13 +251,21 @@ class Stage(Faults):
     async def pause(self, seconds: float) -> None:
         await self._world.settle(seconds)
 
-    async def _request(self, name: str, seconds: float, model: str | None = None) -> Answer:
+    async def _request(
+        self, name: str, seconds: float, model: str | None = None, *, stream: bool = False
+    ) -> Answer:
         world = self._world
         user = str(next(world.state.numbers))
         sent_at = monotonic()
         is_asleep = sleeps_well(world.status(name))
         answer = await world.ask(
-            name, model=model, key=self._key(name), user=user, seconds=seconds, patience=PATIENCE
+            name,
+            model=model,
+            key=self._key(name),
+            user=user,
+            seconds=seconds,
+            patience=PATIENCE,
+            stream=stream,
         )
         if self._trace:
             note(f"{model or name} answers {answer}")

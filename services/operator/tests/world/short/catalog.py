@@ -11,7 +11,7 @@ from world.search.edits import DAY, HOURS, mounting, variants
 from world.search.manifests import GATEWAY, KEEP
 from world.search.meanwhile import replica_had_its_drain
 from world.search.story import Changes
-from world.short import copies, excuses, settings, turns
+from world.short import copies, excuses, settings, turns, waits
 from world.short.incident import (
     ASLEEP,
     AWAKE,
@@ -592,4 +592,5 @@ SETUPS = [
     Setup("HAMi", "HAMi", _USUAL, [_SHARE]),
     Setup("Kueue", "Kueue", _USUAL, [_awake(_NEW_IMAGE), _BEYOND_THE_QUEUE]),
     Setup("Volcano", "Volcano", _USUAL, [_awake(_NEW_IMAGE), _QUEUE]),
+    *waits.SETUPS,
 ]

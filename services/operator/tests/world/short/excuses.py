@@ -10,6 +10,7 @@ from collections.abc import Callable
 from world.journal import Obstacle
 from world.search.manifests import adapters_of, field, is_kept_asleep, need_not_yield
 from world.search.record import SETTLING, Record, Request
+from world.search.waits import START, TO_RECOVER
 
 Excuse = Callable[[Record, Request], bool]
 
@@ -23,14 +24,35 @@ def engine_ended(record: Record, request: Request) -> bool:
 
 
 def gpu_is_away(record: Record, request: Request) -> bool:
-    """The GPU beside the weights is down, broken or taken. There is no other, or you allow no copy for it."""
-    has_fault = _meets(record, request, "lose_node", "occupy") or _met_a_broken_gpu(record, request)
+    """The GPU beside the weights is down, closed, broken or taken, and the model may use no other."""
+    has_fault = _meets(
+        record, request, "lose_node", "reboot", "occupy", "cordon", "drain"
+    ) or _met_a_broken_gpu(record, request)
     return has_fault and request.answer.code in _NO_START
 
 
 def disk_is_held(record: Record, request: Request) -> bool:
     """Kubernetes keeps the only cache attached to a node that is down."""
     return _meets(record, request, "lose_node") and request.answer.code in _NO_START
+
+
+def nothing_can_come(record: Record, request: Request) -> bool:
+    """Its gateway stops, and the model is deleted or can't start."""
+    is_leaving = any(each.began_at <= request.ended_at <= each.ended_at for each in record.departures)
+    has_no_engine = not any(pod.is_placed_at(request.ended_at) for pod in record.replicas[request.name])
+    return is_leaving and has_no_engine and request.answer.code == "draining"
+
+
+def fault_has_just_passed(record: Record, request: Request) -> bool:
+    """No program sees that a node's fault has ended. Rule 24 says how soon a new Pod must show it."""
+    passing = [each for each in record.faults if each.ends_by_itself]
+    is_near = any(each.began_at <= request.ended_at <= each.ended_at + TO_RECOVER + START for each in passing)
+    return is_near and request.answer.code in _NO_START
+
+
+def engine_hangs(record: Record, request: Request) -> bool:
+    """It has reached an engine that hangs, and no request goes to a second one."""
+    return request.pod in record.defective
 
 
 def hub_is_down(record: Record, request: Request) -> bool:

@@ -100,7 +100,13 @@ class Connection(asyncio.Protocol):
         self._server.take(self, self._path, self._key, self._body)
 
     def reply(self, status: int, document: object) -> None:
+        self._send(status, b"application/json", json.dumps(document).encode())
+
+    def reply_with_event(self, document: object) -> None:
+        """Answer with a stream of one event."""
+        self._send(200, b"text/event-stream", f"data: {json.dumps(document)}\n\ndata: [DONE]\n\n".encode())
+
+    def _send(self, status: int, media: bytes, body: bytes) -> None:
         self.answering = None
-        body = json.dumps(document).encode()
-        head = b"HTTP/1.1 %d X\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n"
-        self.transport.write(head % (status, len(body)) + body)
+        head = b"HTTP/1.1 %d X\r\nContent-Type: %b\r\nContent-Length: %d\r\n\r\n"
+        self.transport.write(head % (status, media, len(body)) + body)
