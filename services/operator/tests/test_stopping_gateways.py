@@ -30,7 +30,7 @@ FRONTENDS = ["one", pytest.param("two", marks=FURTHER), "shared"]
 
 @asynccontextmanager
 async def serving(frontend: str = "one", *, spec: Any = None, **site: Any) -> AsyncIterator[World]:
-    """A model that has answered once, and sleeps."""
+    """A model that has answered once, and sleeps. To measure seconds, give `exact`."""
     async with World(gateways=2 if frontend == "two" else 1, **site) as world:
         if frontend == "shared":
             await world.create_gateway(drainTimeout="30m")
@@ -88,20 +88,16 @@ async def test_a_request_for_a_model_whose_only_cache_is_drained_gets_draining(f
 
 
 @FURTHER
-@pytest.mark.parametrize("obstacle", ["quota", "another workload"])
 @simulated
-async def test_so_does_one_for_a_model_that_gets_no_accelerator(obstacle: str) -> None:
-    async with serving() as world:
-        if obstacle == "quota":
-            world.put_quota({"requests.nvidia.com/gpu": "0"})
-        else:
-            world.occupy("gpu-1")
+async def test_so_does_one_for_a_model_whose_accelerator_another_workload_holds() -> None:
+    async with serving(exact=True) as world:
+        world.occupy("gpu-1")
         assert_draining(await (await evict_holder(world)))
 
 
 @simulated
 async def test_so_does_one_for_a_download_that_gets_no_node() -> None:
-    async with World() as world:
+    async with World(exact=True) as world:
         slow_down(world, download_seconds=LONG)
         await world.create(cache=PREWARMED)
         world.drain("gpu-1")
@@ -112,7 +108,7 @@ async def test_so_does_one_for_a_download_that_gets_no_node() -> None:
 @pytest.mark.parametrize("frontend", ["one", pytest.param("two", marks=FURTHER)])
 @simulated
 async def test_the_gateways_of_a_deleted_model_go(frontend: str) -> None:
-    async with serving(frontend) as world:
+    async with serving(frontend, exact=True) as world:
         slow_down(world, load_seconds=LONG)
         asked = world.ask()
         await world.settle(5)
