@@ -12,6 +12,7 @@ OLD, NEW = "example.com/engine:1", "example.com/engine:2"
 MINUTE, DAY = 60, 86_400
 ALWAYS_AWAKE = {"min": 1}
 SPREAD = {"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule"}
+TIME_SLICED = {"sharing": {"timeSliced": True, "deviceMemory": "24Gi"}}
 MISTYPED_RESOURCE = {"accelerator": {"resourceName": "nvidia.com/gpus"}}
 
 
@@ -96,17 +97,31 @@ async def test_a_wait_that_the_old_revision_would_have_too_does_not_count():
         assert world.update()["state"] == "Trying"
 
 
-@pytest.mark.parametrize(("gpus", "state"), [(2, "Verified"), (1, "RolledBack")])
+@pytest.mark.parametrize("accelerator", [{}, TIME_SLICED], ids=["room", "slices"])
 @simulated
-async def test_a_further_try_needs_room_beside_the_serving_replica(gpus, state):
-    async with served(gpus=gpus, scaling=ALWAYS_AWAKE) as world:
+async def test_an_unlucky_update_of_a_model_that_never_sleeps_arrives(accelerator):
+    async with served(gpus=2, scaling=ALWAYS_AWAKE, accelerator=accelerator) as world:
         world.fail_starts()
         await world.change_runtime(container={"image": NEW})
         await reaches(world, "RolledBack")
+        await reaches(world, "Verified", within=20 * MINUTE)
+        await world.settle(MINUTE)
+        assert (await world.ask()).image == NEW
+
+
+@simulated
+async def test_a_third_try_needs_room_beside_the_serving_replica():
+    async with served(scaling=ALWAYS_AWAKE) as world:
+        world.fail_starts()
+        await world.change_runtime(container={"image": NEW})
+        await reaches(world, "RolledBack")
+        await world.ask()
+        world.fail_starts()
+        await world.until(lambda: world.update().get("failedTries") == 2)
         serving = (await world.ask()).pod
-        await world.settle(20 * MINUTE)
-        assert world.update()["state"] == state
-        assert serving.has_ended == (state == "Verified")
+        await world.settle(130 * MINUTE)
+        assert "retry-update" in world.update()["message"]
+        assert not serving.has_ended
 
         await world.change(scaling={"min": 0})
         await world.until(lambda: not world.replicas())
@@ -189,6 +204,9 @@ async def test_a_requirement_that_cannot_be_checked_is_tried_and_then_rolled_bac
         await world.change(**pod(topologySpreadConstraints=[SPREAD | {"topologyKey": "typo"}]))
         await reaches(world, "RolledBack", within=10 * MINUTE)
         assert (await world.ask()).ok
+        await world.settle(40 * MINUTE)
+        stopped = [each for each in world.replicas(ever=True) if each.node and each.has_ended]
+        assert len(stopped) <= 2
 
 
 @simulated

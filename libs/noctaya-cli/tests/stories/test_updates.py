@@ -101,6 +101,16 @@ async def test_another_try_waits_until_the_model_sleeps(entry: Entry, state: str
         assert (await view(stage)).update.state == state
 
 
+@simulated
+async def test_a_model_that_never_sleeps_gives_a_failed_edit_one_more_try() -> None:
+    async with served(minReplicas=1) as stage:
+        assert await answers_after(stage, program(Build.ANSWERS_500))
+        before = len(stage.computer.children)
+        await asyncio.sleep(150 * 60)
+        assert len(stage.computer.children) == before + 2
+        assert (await stage.answer("small")).engine is not None
+
+
 @pytest.mark.parametrize("build", [Build.FAILS_THE_PROBE, Build.DROPS_THE_PROBE])
 @pytest.mark.parametrize("entry", [{"command": True}, {"minReplicas": 1}])
 @simulated

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from noctaya_api import names
 from noctaya_api.keep import time_text
 from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
 
@@ -53,7 +54,7 @@ class Wanted:
     refusal: Failure | None = None
     """Why it can't be planned."""
     may_retry: bool = False
-    """Whether another try would leave running replicas alone."""
+    """Whether the running replicas allow another try."""
     fails_probe_alike: bool = False
     """Whether the last good revision has failed the probe with the same `Failure.probe_status`."""
 
@@ -125,6 +126,11 @@ def _after_try(status: UpdateStatus, seen: Seen, *, can_go_back: bool, now: date
     return _enter(status, state, now, blocked_since=blocked_since)
 
 
+def has_second_chance(status: UpdateStatus, min_replicas: int) -> bool:
+    """Tell whether a failed update may stop a working replica once more, since no sleep will make room."""
+    return min_replicas > 0 and (status.failed_tries or 0) <= 1
+
+
 def next_look(status: UpdateStatus, now: datetime) -> float | None:
     """Count the seconds until time alone may change the state."""
     if status.retry_at and (due := datetime.fromisoformat(status.retry_at)) > now:
@@ -138,6 +144,7 @@ def with_outcome(status: UpdateStatus, outcome: str = WENT_BACK) -> UpdateStatus
         outcome = "The previous revision has failed in the same way, so the update is tried again."
     elif status.retry_when_asleep:
         outcome += " The next try waits until the model sleeps, because a second replica has no room."
+        outcome += f" To have it now, set the annotation {names.ANNOTATION_RETRY_UPDATE}."
     return status.model_copy(update={"message": " ".join(filter(None, (status.cause, outcome)))})
 
 

@@ -58,6 +58,7 @@ from noctaya_operator.intent.repair import plan_in_repair, stored_repair
 from noctaya_operator.intent.withdrawal import was_withdrawn
 from noctaya_operator.judge.autoscaling_state import outage_shows_in, silence_ends_in
 from noctaya_operator.judge.judgment import Judgment
+from noctaya_operator.judge.own_quota import next_attempt_in
 from noctaya_operator.judge.slow_load import next_slow_load
 from noctaya_operator.ownership import check_ownership
 from noctaya_operator.plan.cache import check_shared_claim
@@ -206,6 +207,7 @@ def decide(
             repair_recheck(facts, repair),
             retry_recheck(repair, facts, judgment),
             next_slow_load(facts),
+            next_attempt_in(facts),
             examination_recheck(judgment),
             owner_delay(facts),
             _NEXT_STEP if orders.barred else None,

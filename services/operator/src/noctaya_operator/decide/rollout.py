@@ -146,7 +146,7 @@ def _as_it_runs(backend: Rendered, facts: Facts, stamp: str) -> Rendered:
 
 
 def _stop_helps(facts: Facts, update: Update, verdict: StartVerdict | None) -> bool:
-    if update.is_retry:
+    if update.spares_replicas:
         return False  # a revision that has failed doesn't get a working replica's place again
     match verdict:
         case Waiting():

@@ -13,7 +13,7 @@ from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
 from noctaya_core.runtime_selection import RuntimeSelectionError, select_runtime
 from noctaya_core.update.access import NoWayBack
 from noctaya_core.update.failure import Failure
-from noctaya_core.update.states import Wanted, follow_spec
+from noctaya_core.update.states import RETRY_PAUSE, Wanted, follow_spec, has_second_chance
 
 from noctaya_operator.cluster.symptoms import pod_symptom
 from noctaya_operator.intent.access import way_back
@@ -22,6 +22,7 @@ from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.plan.error import PlanError
 from noctaya_operator.plan.hashes import short_hash
 from noctaya_operator.plan.revision import (
+    OF_THE_DOWNLOAD,
     Inputs,
     Record,
     Update,
@@ -73,7 +74,7 @@ def choose(
         attempt=attempt_of(service, is_refused=wanted_plan is None),
         limitation=limitation_of(wanted_plan) if wanted_plan else "",
         refusal=Failure(planned.reason, planned.message) if isinstance(planned, PlanError) else None,
-        may_retry=stored is not None and _is_retry_harmless(stored, wanted_plan, watched),
+        may_retry=stored is not None and _may_retry(stored, wanted_plan, watched),
     )
     if stored is not None and good is None:
         if stored.last_good is not None:
@@ -215,11 +216,11 @@ def _selected(service: LLMService, runtimes: Sequence[InferenceRuntime]) -> Infe
         return None
 
 
-def _is_retry_harmless(stored: UpdateStatus, plan: ServicePlan | None, watched: Watched) -> bool:
-    """Tell whether another try would stop neither a serving replica nor the start of the first one."""
+def _may_retry(stored: UpdateStatus, plan: ServicePlan | None, watched: Watched) -> bool:
+    """Tell whether another try would leave the replicas alone, or may take the place of one that serves."""
     if stored.retry_at is None or plan is None:
         return False
-    if stored.reason == StepReason.PREWARM_FAILED:
+    if stored.reason in OF_THE_DOWNLOAD:
         return True  # only the download is repeated
     sound = [pod for pod in engines(watched.pods) if active(pod) and not pod_symptom(pod).hard]
     if not sound:
@@ -227,4 +228,7 @@ def _is_retry_harmless(stored: UpdateStatus, plan: ServicePlan | None, watched: 
     # No node has been read yet, but on a shared card the Deployment already stops its old replica first.
     stops_first = watched.deployment is not None and not surges(watched.deployment)
     can_start_beside = can_overlap(plan, sound, nodes={}) and not stops_first
-    return any(map(is_ready, sound)) and can_start_beside and not stored.retry_when_asleep
+    # A try that is long overdue, as after an upgrade of the operator, would stop a replica unannounced.
+    is_on_time = watched.age(stored.retry_at) < RETRY_PAUSE.total_seconds()
+    has_place = can_start_beside or (is_on_time and has_second_chance(stored, plan.scaling.min))
+    return any(map(is_ready, sound)) and has_place and not stored.retry_when_asleep

@@ -17,6 +17,7 @@ from noctaya_operator.cluster.symptoms import BackendState, Finding, backend_sym
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.facts.pod_wait import cache_advice, is_passing, sentence_of
 from noctaya_operator.judge.demand import runs_for_trial
+from noctaya_operator.judge.own_quota import awaits_own_share
 from noctaya_operator.judge.slow_load import slow_loads
 from noctaya_operator.judge.turns import is_queued, missed_turn
 from noctaya_operator.judge.verdict import Progressing, StartVerdict
@@ -47,7 +48,8 @@ def urgent_symptom(
         if is_queued(turns) or missed_turn(facts, turns) or runs_for_trial(facts):
             return delayed
         # If only a further replica is refused, that is no worse than a Pod that finds no node.
-        if backend.ready >= max(1, facts.plan.scaling.min) and not backend.rolling:
+        is_further = backend.ready >= max(1, facts.plan.scaling.min) and not backend.rolling
+        if is_further or (isinstance(facts, Facts) and awaits_own_share(facts, backend)):
             return min(delayed, backend_symptom(replace(backend, deployment=None), of_pods))
     return found
 

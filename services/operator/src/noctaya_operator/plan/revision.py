@@ -25,7 +25,7 @@ from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, Up
 from noctaya_api.v1alpha1.pod_template import PodTemplate
 from noctaya_core.manifests.readable import mapping
 from noctaya_core.update.baseline import baseline_for_update
-from noctaya_core.update.states import PENDING
+from noctaya_core.update.states import PENDING, has_second_chance
 from pydantic import Field
 
 from noctaya_operator.kube.objects import Key, Object, annotations_of
@@ -147,6 +147,12 @@ class Record(KubeModel):
         return base64.b64encode(zlib.compress(text.encode())).decode()
 
 
+OF_THE_DOWNLOAD: Final = frozenset(
+    {StepReason.PREWARM_FAILED, StepReason.APPLY_CACHE_PVC, StepReason.APPLY_PREWARM_JOB}
+)
+"""The reasons for which an update fails before its Pod is tried."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Update:
     """The two revisions of a service with an update policy, at the beginning of a pass."""
@@ -175,12 +181,14 @@ class Update:
     @property
     def is_retry(self) -> bool:
         """Whether the successor has been rolled back before, for a cause in its own Pod."""
-        has_failed = self.status.reason not in {
-            None,
-            StepReason.PREWARM_FAILED,
-            StepReason.RUNTIME_RESOLUTION,
-        }
+        has_failed = self.status.reason not in {None, StepReason.RUNTIME_RESOLUTION, *OF_THE_DOWNLOAD}
         return has_failed and self.runs_successor and self.good_plan is not None
+
+    @property
+    def spares_replicas(self) -> bool:
+        """Whether this try must not take a working replica's place, because the successor has failed."""
+        minimum = self.wanted_plan.scaling.min if self.wanted_plan else 0
+        return self.is_retry and not has_second_chance(self.status, minimum)
 
     @property
     def is_excused(self) -> bool:

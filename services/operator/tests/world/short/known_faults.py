@@ -38,21 +38,6 @@ KNOWN_FAULTS = [
         ["Rollback: policy removed + image that never answers, awake"],
         ["4. the status is green without an answer"],
     ),
-    KnownFault(
-        "After one unlucky start, a good update of a model that never sleeps waits for a second GPU.",
-        ["always awake: update whose first start fails, awake"],
-        ["2. a good update is given up", "15. the status stays red", "15. a good edit doesn't arrive"],
-    ),
-    KnownFault(
-        "An update whose Job was refused with 403 is not tried again when the refusals have ended.",
-        ["Rollback: update amid refusals, asleep"],
-        ["15. the status stays red", "15. a good edit doesn't arrive"],
-    ),
-    KnownFault(
-        "A good update is Degraded while its Pod waits for the old replica's share of a quota.",
-        ["quota: new image, awake", "HAMi: larger share, awake"],
-        ["15. a good edit turns the status red"],
-    ),
 ]
 
 

@@ -99,7 +99,8 @@ class Try:
         if failure := self._crash() or _failed_probe(finding) or self._silence(now):
             return Seen(starting=True, failure=failure, held_accelerator=True)
         if good is not None and (failure := self._lack_of_room(good)):
-            return Seen(starting=True, failure=failure)
+            has_stopped_replica = self.service.plan.scaling.minimum > 0
+            return Seen(starting=True, failure=failure, held_accelerator=has_stopped_replica)
         return Seen(starting=bool(replicas))
 
     def _crash(self) -> Failure | None:

@@ -14,7 +14,16 @@ from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, Up
 from noctaya_core.engine.tasks import stated_task
 from noctaya_core.update.baseline import baseline_for_update, is_missed_too, probed_path
 from noctaya_core.update.failure import PROBE_FAILED, Failure, describe_finding, is_same_failure
-from noctaya_core.update.states import FAILED, Seen, Wanted, advance, follow_spec, next_look, with_outcome
+from noctaya_core.update.states import (
+    FAILED,
+    Seen,
+    Wanted,
+    advance,
+    follow_spec,
+    has_second_chance,
+    next_look,
+    with_outcome,
+)
 
 from noctaya_cli.local.events import EventKind
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -159,12 +168,19 @@ class Update:
             limitation=self._unanswered,
             downloads=self._downloads,
             refusal=self._refusal(service),
-            may_retry=all(each.phase is ReplicaPhase.BACKOFF for each in service.replicas.live),
+            may_retry=self._may_retry(service),
             fails_probe_alike=self._fails_probe_alike,
         )
         status = follow_spec(self._status or self._first_status(now), wanted, now)
         self._enter(status)
         service.set_update(_in_local_words(status), next_look=next_look(status, now))
+
+    def _may_retry(self, service: LocalService) -> bool:
+        if all(each.phase is ReplicaPhase.BACKOFF for each in service.replicas.live):
+            return True
+        if self._status is None or not service.replicas.ready:
+            return False
+        return has_second_chance(self._status, self._wanted.scaling.minimum)
 
     def _first_status(self, now: datetime) -> UpdateStatus | None:
         if self._good is None:

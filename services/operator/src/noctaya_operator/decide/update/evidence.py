@@ -16,7 +16,6 @@ from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome
 from noctaya_api.v1alpha1.llmservice_update import UpdateState, UpdateStatus
-from noctaya_core.cluster.quotas import is_quota_full
 from noctaya_core.cluster.waits import WAITS, Outlook
 from noctaya_core.update.failure import Failure, is_same_failure
 from noctaya_core.update.states import RECHECK, Seen, advance, next_look
@@ -106,8 +105,8 @@ def seen_in_refusal(update: Update, error: PlanError | StepFailed) -> Seen:
     if update.status.state is UpdateState.DOWNLOADING and error.reason not in _DOWNLOAD_STEPS:
         # The last good revision is refused, so it can't answer meanwhile, and the edit may be its repair.
         return Seen(downloaded=True)
-    # A missing claim may be created, and a quota may be freed.
-    may_pass = error.reason is StepReason.CACHE or is_quota_full(str(error))
+    # A missing claim may be created. What the API server refuses depends on rights, quotas and policies.
+    may_pass = error.reason is StepReason.CACHE or isinstance(error, StepFailed)
     return Seen(failure=Failure(error.reason, str(error), may_pass=may_pass))
 
 
@@ -123,13 +122,14 @@ def _seen_of_try(facts: Facts, update: Update, outcome: Outcome) -> Seen:
     if isinstance(outcome.verdict, Waiting):
         if not starting:
             return Seen()
-        if update.is_retry and outcome.backend.serving and not is_node_coming(facts.pod_wait):
+        if update.spares_replicas and outcome.backend.serving and not is_node_coming(facts.pod_wait):
             return Seen(starting=True, failure=outcome.verdict.cause, lacks_room_beside=True)
     is_placed = bool(node_of(facts.stamped_pods(outcome.judgment.stamp)))
+    has_stopped_replica = facts.plan.scaling.min > 0 and not outcome.backend.serving
     return Seen(
         starting=starting,
         failure=_own_failure(facts, outcome),
-        held_accelerator=is_placed or isinstance(outcome.verdict, Failed),
+        held_accelerator=is_placed or has_stopped_replica or isinstance(outcome.verdict, Failed),
     )
 
 
