@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from noctaya_api import names
 from noctaya_engine_contract.decode_faults import DecodeFaults
+from noctaya_engine_contract.patient_clients import ANSWERED, INTERRUPTED, patient_stream
 from noctaya_scenarios.chat import Client
 from noctaya_scenarios.delivery import DELIVERY_SECONDS
 from noctaya_scenarios.going_bad import (
@@ -105,6 +106,25 @@ def test_llama_server_is_replaced_when_it_fails_or_hangs(lab: Lab, scene: Scene,
 
 @pytest.mark.release
 @pytest.mark.usefixtures("mounted_programs")
+def test_a_hung_llama_server_is_replaced_under_streams_that_stay(scene: Scene, tmp_path: Path) -> None:
+    faults = DecodeFaults(tmp_path)
+    runtime = real_llama_server(scene, tmp_path, faults.environment())
+    client = scene.deploy(runtime=runtime, scaling=AWAKE, endpoint={"stallTimeout": "60s"})
+    await_answer_of(scene, client)
+    stuck = scene.replica()
+    url = f"http://{client.host}:{client.port}/v1"
+
+    faults.hang()
+    with patient_stream(url) as first:
+        scene.until(lambda: is_closed(scene), within=RECOVERY_SECONDS, what="a closed replica")
+        with patient_stream(url) as second:
+            assert first.result() in INTERRUPTED
+            assert second.result() == ANSWERED
+    assert_replaced(scene, stuck, "EngineSilent")
+
+
+@pytest.mark.release
+@pytest.mark.usefixtures("mounted_programs")
 def test_a_llama_server_that_is_too_slow_for_its_clients_stays(scene: Scene, tmp_path: Path) -> None:
     faults = DecodeFaults(tmp_path)
     runtime = real_llama_server(scene, tmp_path, faults.environment())
@@ -149,10 +169,14 @@ def test_vllm_with_a_suspended_core_is_replaced(scene: Scene, tmp_path: Path) ->
     assert_replaced(scene, stuck, "EngineSilent")
 
 
+def is_closed(scene: Scene) -> bool:
+    return any("gets no new requests" in each["message"] for each in scene.status()["conditions"])
+
+
 def give_up_until_closed(scene: Scene, client: Client) -> None:
-    def is_closed() -> bool:
+    def has_closed_it() -> bool:
         with suppress(TimeoutError):
             client.ask(model="chat", within=CLIENT_TIMEOUT)
-        return any("gets no new requests" in each["message"] for each in scene.status()["conditions"])
+        return is_closed(scene)
 
-    scene.until(is_closed, within=RECOVERY_SECONDS, what="a closed replica")
+    scene.until(has_closed_it, within=RECOVERY_SECONDS, what="a closed replica")

@@ -124,6 +124,37 @@ async def test_a_hung_engine_is_closed_and_its_successor_answers_who_waited(fron
         assert world.status()["repair"]["replaced"]["reason"] == "EngineSilent"
 
 
+@pytest.mark.parametrize("front", ["own", pytest.param("two", marks=pytest.mark.release)])
+@pytest.mark.slow
+@simulated
+async def test_a_stream_that_stays_keeps_a_hung_engine_for_six_minutes_beyond_the_timeout(front: str) -> None:
+    async with serving(front, endpoint={"stallTimeout": "10m"}) as world:
+        world.clock.longest_stride = 2
+        old = spoil(world, Defect.NEVER_ANSWERS)
+        first = world.ask(stream=True)
+        await world.settle(800)
+        waiting = world.ask()
+        assert old.is_active
+
+        await world.until(lambda: old.has_ended, within=160)
+        assert "backend_stalled" not in (await first).text
+        assert (await waiting).ok
+
+
+@pytest.mark.slow
+@simulated
+async def test_an_engine_that_turns_unready_for_good_is_replaced() -> None:
+    async with serving() as world:
+        old = spoil(world, None)
+        engines_in(old)[0].has_lost_its_device = True
+        for container in old.containers.values():
+            container.on_healthy(lambda port, path: False)
+        await world.until(lambda: old.has_ended, within=120)
+
+        assert (await world.ask()).ok
+        assert replacements(world)[0].endswith("it answered a test request with status 424")
+
+
 @simulated
 async def test_only_the_status_has_the_masked_log_and_keeps_it_over_a_restart() -> None:
     async with serving() as world:

@@ -75,11 +75,16 @@ class FailingReplica(_Document):
         exclude_if=lambda value: value,
         description="false unless another replica answers the requests that get these errors",
     )
+    confirmed: bool = Field(
+        default=False,
+        exclude_if=lambda value: not value,
+        description="whether it has never answered a client, and has failed one form of the probe too",
+    )
 
     @property
     def lasting(self) -> bool:
         """Whether the errors are enough for a status to show them."""
-        return self.errors >= FAILING_ERRORS and self.seconds >= FAILING_SECONDS
+        return self.confirmed or (self.errors >= FAILING_ERRORS and self.seconds >= FAILING_SECONDS)
 
 
 class ListedReplica(_Document):
@@ -269,7 +274,7 @@ class ListedService(_Document):
     unanswered_seconds: NonNegativeInt = Field(
         default=0,
         exclude_if=lambda value: not value,
-        description="longest time that a running request has waited for its answer to begin",
+        description="longest wait for an answer to begin; one that was given up counts until its probe ends",
     )
     progress_seconds: NonNegativeInt | None = Field(
         default=None,

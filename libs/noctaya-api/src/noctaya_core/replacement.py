@@ -69,7 +69,7 @@ def describe_case(case: Case, engine: str, *, remedy: str) -> str:
             outlook = "it gets no requests, and will be replaced"
         case _:
             outlook = "it gets no new requests, and is replaced if it is stuck or fails a test while idle"
-    return f"{engine} passes its health checks, but {cause_of(case)}; {outlook}"
+    return f"{engine} runs, but {cause_of(case)}; {outlook}"
 
 
 def describe_replacement(engine: str, cause: str, count: int) -> str:

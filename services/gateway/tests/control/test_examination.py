@@ -31,6 +31,7 @@ async def scene(tmp_path):
 
 async def test_errors_lead_to_a_verdict_and_a_held_request_reaches_the_next_engine_once(scene):
     await scene.start()
+    await scene.ask_in_turn(1)
     scene.engine.script = replies(500)
     await scene.ask_in_turn(2)
     assert not scene.engine.probes
@@ -180,6 +181,56 @@ async def test_a_probe_fails_only_if_no_route_of_the_task_works(scene, tasks, sc
     await scene.ask_in_turn(3, path="/invocations")
     assert scene.engine.probes
     assert bool(await scene.after(1)) == is_suspect
+
+
+@pytest.mark.parametrize(("has_control_plane", "found"), [(True, "failedBeside errors"), (False, "")])
+async def test_a_replica_that_has_never_answered_is_probed_at_its_first_error(
+    scene, has_control_plane, found
+):
+    await scene.start(**{} if has_control_plane else {"running_replicas_file": None})
+    scene.engine.script = replies(500)
+    await scene.ask_in_turn(1)
+    assert await scene.after(0) == found
+
+
+async def test_a_replica_that_fails_only_chats_is_shown_until_it_answers_a_client(scene):
+    await scene.start(tasks="generate")
+    scene.engine.script = by_path({CHAT: 500, "/v1/completions": 200})
+    await scene.ask_in_turn(1)
+    assert await scene.after(0) == ""
+    assert [each.lasting for each in scene.report().failing] == [True]
+    await scene.ask_in_turn(1, path="/v1/completions")
+    await scene.ask_in_turn(3, seconds=6)
+    assert not scene.report().failing
+
+
+@pytest.mark.parametrize("is_listed", [True, False], ids=["listed", "gone from DNS"])
+async def test_an_engine_that_fails_its_health_checks_and_its_inference_is_condemned(scene, is_listed):
+    await scene.start(tasks="embed", probe_interval=2)
+    await asyncio.sleep(3)
+    scene.engine.script = replies(424)
+    scene.engine.pages["/health"] = replies(503)
+    assert await scene.after(20) == ""
+    if not is_listed:
+        scene.service.balancer.set_addresses([])
+        scene.service.watch._prober.follow()
+    assert await scene.after(20) == "failedBeside errors"
+    scene.notify(scene.engine)
+    assert await scene.after(1) == "failedAlone errors"
+    assert scene.report().suspects[0].status == 424
+
+
+@pytest.mark.parametrize(("health", "inference"), [(200, 424), (503, 200)])
+async def test_one_of_the_two_is_no_cause(scene, health, inference):
+    """A healthy TEI answers 424 to a task that its model lacks."""
+    await scene.start(tasks="embed", probe_interval=2)
+    await asyncio.sleep(3)
+    scene.engine.script = replies(inference)
+    scene.engine.pages["/health"] = replies(health)
+    await scene.ask_in_turn(3, path=EMBED)
+    assert await scene.after(45) == ""
+    scene.notify(scene.engine)
+    assert await scene.after(1) == "cleared"
 
 
 async def test_an_earlier_answer_shows_an_unknown_task(scene):

@@ -103,6 +103,11 @@ class Scene:
             await asyncio.sleep(0)
         return self.stage.admission.pending
 
+    def look_late(self, seconds: int) -> int:
+        """Pass so many seconds with one look; returns how many requests are still open."""
+        self._stalls.look(seconds)
+        return self.stage.admission.pending
+
     @property
     def listed(self) -> ListedService:
         return _listed(self.stage.service, {})
@@ -125,6 +130,16 @@ async def scene(
     yield made
     assert made.stage.service.watch is not None
     await made.stage.service.watch.close()
+
+
+async def test_g20_a_late_look_counts_its_time_and_leaves_the_end_to_the_next(scene: Scene) -> None:
+    scene.configure(stall_timeout=30)
+    await scene.stream()
+    assert scene.look_late(3600) == 1
+    assert scene.listed.silent_seconds == 1, "the whole machine may have been suspended"
+    assert scene.look_late(20) == scene.look_late(20) == 1
+    assert scene.listed.silent_seconds == 41
+    assert await scene.after(1) == 0
 
 
 async def freeze(scene: Scene) -> None:

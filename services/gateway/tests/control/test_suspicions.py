@@ -166,6 +166,32 @@ def test_a_new_engine_at_a_closed_address_does_not_inherit_the_verdict():
     assert trial.after(1, status=400) == "cleared"
 
 
+@pytest.mark.parametrize("dies_again", [True, False])
+def test_an_engine_that_has_died_before_its_first_answer_is_probed_once_when_it_is_back(dies_again):
+    trial = Trial()
+    rules = trial.rules
+    rules.has_control_plane = True
+    rules.note_error("a", 502, trial.now)
+    rules.forget("a")
+    rules.note_ready("a", trial.now)
+    assert not rules.failing(trial.now)
+
+    trial.after(1, status=None if dies_again else 200)
+    rules.forget("a")
+    rules.note_ready("a", trial.now)
+    trial.after(20)
+    assert len(trial.attempts) == 1
+    assert [each.lasting for each in rules.failing(trial.now)] == [True] * dies_again
+
+
+def test_a_long_wait_is_reported_until_its_probe_has_a_result():
+    trial = Trial()
+    trial.rules.note_wait("a", -400, trial.now)
+    assert trial.rules.longest_wait() == 400
+    trial.after(1, status=200)
+    assert trial.rules.longest_wait() == 0
+
+
 def test_stale_evidence_ends_the_case_and_the_next_has_another_id():
     trial = Trial()
     trial.after(1, status=500)

@@ -33,17 +33,28 @@ __attribute__((constructor)) static void remember_order(void) {
     read_order(order_at_start);
 }
 
-int32_t llama_decode(void *context, struct batch batch) {
+/* Carries out the order. Returns whether this step is to fail. */
+static int strike(void) {
     char order[ORDER_SIZE];
     char fault[ORDER_SIZE] = "";
     unsigned milliseconds = 0;
     read_order(order);
     if (strcmp(order, order_at_start) != 0) sscanf(order, "%s %u", fault, &milliseconds);
 
-    if (strcmp(fault, "fail") == 0) return COMPUTE_ERROR;
     while (strcmp(fault, "hang") == 0) pause();
     if (strcmp(fault, "slow") == 0) usleep(milliseconds * 1000);
+    return strcmp(fault, "fail") == 0;
+}
 
+/* llama-server 1.0.0 calls this in place of llama_decode. */
+int32_t llama_process(void *context, int type, void *batch) {
+    if (strike()) return COMPUTE_ERROR;
+    int32_t (*process)(void *, int, void *) = dlsym(RTLD_NEXT, "llama_process");
+    return process(context, type, batch);
+}
+
+int32_t llama_decode(void *context, struct batch batch) {
+    if (strike()) return COMPUTE_ERROR;
     int32_t (*decode)(void *, struct batch) = dlsym(RTLD_NEXT, "llama_decode");
     return decode(context, batch);
 }

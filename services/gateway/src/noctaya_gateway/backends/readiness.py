@@ -7,7 +7,8 @@ warm service cold; an unready one becomes ready after `rise` good ones. A servic
 program brings up is noticed by the slow probes. After a drain, one new probe decides.
 
 A frozen engine soon leaves the addresses. It is probed for as long as it stays silent, so that the error of a
-held request can name it.
+held request can name it. The same holds for an engine that was ready and now answers that it isn't. If that
+lasts, the engine is *unwell*.
 
 An engine that refuses requests because it stops still passes its probes, so good ones are ignored for a time.
 """
@@ -35,6 +36,8 @@ start at the same time would take all of its time otherwise."""
 STOPPING_SECONDS = 5.0
 """How long a stopping engine stays unready, unless a probe fails and so shows its end. Not for ever: its
 address may be that of a Service, which soon leads to another replica."""
+UNWELL_AFTER = 30.0
+"""Seconds of failed probes after which an engine that has not restarted is unwell."""
 
 
 class _Watch:
@@ -43,6 +46,7 @@ class _Watch:
         "bad",
         "failing_since",
         "good",
+        "has_loaded",
         "listed",
         "outcome",
         "stopping_until",
@@ -54,12 +58,18 @@ class _Watch:
         self.good = 0
         self.bad = 0
         self.answered = False
+        self.has_loaded = False
+        """Whether it was ready, and has taken each connection since."""
         self.listed = True
         self.failing_since = 0.0
         self.outcome = Outcome.READY
         self.suspect = False
         self.stopping_until = 0.0
         self.task: asyncio.Task[None] | None = None
+
+    @property
+    def has_turned_unready(self) -> bool:
+        return self.has_loaded and self.outcome is Outcome.NOT_READY
 
 
 class Prober:
@@ -79,6 +89,7 @@ class Prober:
         fall: int,
         is_urgent: Callable[[], bool],
         on_reconnect: Callable[[], None] = lambda: None,
+        on_unwell: Callable[[Address], None] = lambda _: None,
         supervisor: Supervisor | None = None,
     ) -> None:
         self._balancer = balancer
@@ -89,6 +100,7 @@ class Prober:
         self._fall = fall
         self._is_urgent = is_urgent
         self._on_reconnect = on_reconnect
+        self._on_unwell = on_unwell
         self._supervisor = supervisor or Supervisor()
         self._watches: dict[Address, _Watch] = {}
         balancer.subscribe(suspect=self._suspect, unconfirmed=self._suspect, stopping=self._stopping)
@@ -108,11 +120,12 @@ class Prober:
         ]
 
     def follow(self) -> None:
-        """Watch the addresses the balancer knows now, and frozen ones that have left it."""
+        """Watch the addresses the balancer knows now, and frozen or unwell ones that have left it."""
         addresses = self._balancer.addresses
         for address, watch in tuple(self._watches.items()):
             watch.listed = address in addresses
-            if not (watch.listed or (watch.answered and watch.outcome is Outcome.SILENT)):
+            is_frozen = watch.answered and watch.outcome is Outcome.SILENT
+            if not (watch.listed or is_frozen or watch.has_turned_unready):
                 self._stop(self._watches.pop(address))
         for address in addresses:
             if address not in self._watches:
@@ -162,11 +175,12 @@ class Prober:
             while True:
                 begun = loop.time()
                 self._judge(address, watch, await self._probe(address))
-                if not watch.listed and watch.outcome is not Outcome.SILENT:
+                if not (watch.listed or watch.outcome is Outcome.SILENT or watch.has_turned_unready):
                     self._watches.pop(address, None)
                     return
                 interval = self._interval
-                if watch.suspect or (self._is_urgent() and not self._balancer.is_ready(address)):
+                is_awaited = watch.listed and self._is_urgent() and not self._balancer.is_ready(address)
+                if watch.suspect or is_awaited:
                     self._fast.add(watch)
                     interval = min(max(self._fast_interval, FAST_SHARE * len(self._fast)), interval)
                 else:
@@ -179,6 +193,7 @@ class Prober:
     def _judge(self, address: Address, watch: _Watch, outcome: Outcome) -> None:
         ready = self._balancer.is_ready(address)
         watch.answered |= ready
+        watch.has_loaded = outcome is not Outcome.REFUSED and (watch.has_loaded or ready)
         watch.outcome = outcome
         if not watch.listed and outcome is Outcome.READY:
             return
@@ -195,8 +210,9 @@ class Prober:
             return
         watch.good, watch.stopping_until = 0, 0.0
         watch.bad += 1
+        now = asyncio.get_running_loop().time()
         if watch.bad == 1:
-            watch.failing_since = asyncio.get_running_loop().time()
+            watch.failing_since = now
         if outcome is not Outcome.REFUSED:
             self._on_reconnect()
         if ready and watch.bad == 1:
@@ -205,3 +221,5 @@ class Prober:
             watch.suspect = False
             log.warning("backend is no longer ready", extra={"address": str(address), "probe": outcome.value})
             self._balancer.mark(address, ready=False)
+        if watch.has_turned_unready and now - watch.failing_since >= UNWELL_AFTER:
+            self._on_unwell(address)

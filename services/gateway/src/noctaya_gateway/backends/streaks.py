@@ -40,6 +40,8 @@ class ErrorStreak:
     """Of the last failed requests, until another replica answers them."""
     compared: int = 0
     """The failed requests that another replica has answered. Answers to other requests prove nothing."""
+    is_confirmed: bool = False
+    """Whether the replica has never answered a client, and has failed one form of the probe too."""
 
     @property
     def answered_elsewhere(self) -> bool:
@@ -105,7 +107,7 @@ class Streaks(Generic[Replica]):
         return {
             replica: streak
             for replica, streak in self.open.items()
-            if now - streak.last < STALE_AFTER and self._is_blamed(replica)
+            if now - streak.last < STALE_AFTER and (streak.is_confirmed or self._is_blamed(replica))
         }
 
     def divide(

@@ -39,6 +39,9 @@ SLOWER_STEP: Final = 3
 
 NOT_YET: Final = frozenset((408, 429, 503, 504))
 """The statuses of an engine that still loads or is full, and of a proxy that has given up waiting for it."""
+BACKEND_FAILED: Final = 424
+"""How TEI and TGI report failed inference. A healthy TEI also gives it for a task that its model lacks, so it
+is recorded only for a replica that fails its health checks too."""
 
 
 def is_error(status: int | None) -> bool:
@@ -52,7 +55,7 @@ class Activity(Enum):
     """What a suspected replica is doing."""
 
     AWAY = auto()
-    """It is not ready, is on standby, or drains for a turn."""
+    """It doesn't run or answers no health check, is on standby, or drains for a turn."""
     SAVING = auto()
     """It saves or restores a conversation, and answers nobody meanwhile."""
     BUSY = auto()
@@ -131,6 +134,7 @@ class _Case(Generic[Replica]):
     is_alone: bool = False
     has_waits: bool = False
     """Whether clients have waited in vain, and not only got errors."""
+    longest_wait: float = 0.0
     progress: _Progress = field(default_factory=_Progress)
     is_stuck: bool = False
     """Whether it is closed, and has made no progress for `stallTimeout`."""
@@ -166,28 +170,44 @@ class _History:
     """The seconds for which requests have waited in vain since then."""
     probed_at: float = -math.inf
     background_at: float = -math.inf
+    has_answered_client: bool = False
     has_answered_probe: bool = False
     cleared_id: str = ""
     """Its last suspicion, whose notice may still be on the way."""
 
 
+@dataclass
+class _Death(Generic[Replica]):
+    """An engine has died at a request before its first answer. This outlasts its restart."""
+
+    replica: Replica
+    back_at: float | None = None
+    is_repeated: bool = False
+    """Whether it has come back, and has died again without an answer."""
+
+
 class Suspicions(Generic[Replica]):
     """One gateway's evidence on the replicas of a service. `str` of a replica gives its host and port."""
 
-    __slots__ = ("_histories", "_new_id", "_noticed", "cases", "streaks")
+    __slots__ = ("_death", "_histories", "_new_id", "_noticed", "cases", "has_control_plane", "streaks")
 
     def __init__(self, new_id: Callable[[], str] = lambda: secrets.token_hex(8)) -> None:
+        self.has_control_plane = False
+        """Whether an operator or a run reads the reports."""
         self.streaks: Streaks[Replica] = Streaks()
         self.cases: dict[Replica, _Case[Replica]] = {}
         self._histories: defaultdict[Replica, _History] = defaultdict(_History)
         self._noticed: Mapping[Replica, str] = {}
         self._new_id = new_id
+        self._death: _Death[Replica] | None = None
 
     # What clients see
 
     def note_output(self, replica: Replica, now: float, client: Hashable = None, checksum: int = 0) -> None:
         """Note tokens or a whole answer of the model."""
         history = self._histories[replica]
+        history.has_answered_client = True
+        self._death = None
         history.output_at = now
         history.waited = 0.0
         if self.streaks.open:
@@ -201,16 +221,34 @@ class Suspicions(Generic[Replica]):
     ) -> None:
         """Note a server error, also one inside a stream."""
         self.streaks.note_error(replica, status, now, client, checksum)
-        if self.streaks.open[replica].count % AVOIDED_AFTER == 0:
+        count = self.streaks.open[replica].count
+        # A model that is seldom asked may sleep again before its third error.
+        is_first_result = count == 1 and not self._histories[replica].has_answered_client
+        if count % AVOIDED_AFTER == 0 or (is_first_result and self.has_control_plane):
             self._suspect(replica, now, has_waits=status == HTTPStatus.GATEWAY_TIMEOUT)
 
     def note_wait(self, replica: Replica, sent_at: float, now: float) -> None:
         """Note a request that was given up while it waited for output."""
         history = self._histories[replica]
-        history.waited += now - max(sent_at, history.output_at)
+        seconds = now - max(sent_at, history.output_at)
+        history.waited += seconds
         if history.waited >= SILENT_SECONDS:
             history.waited = 0.0
             self._suspect(replica, now, has_waits=True)
+            case = self.cases[replica]
+            case.longest_wait = max(case.longest_wait, seconds)
+
+    def note_unwell(self, replica: Replica, now: float) -> None:
+        """Note that a replica which was ready keeps answering its health checks with an error."""
+        if replica not in self.cases:
+            self._suspect(replica, now, has_waits=False)
+
+    def note_ready(self, replica: Replica, now: float) -> None:
+        """Note a passed health check. An engine that has died before its first answer gets a probe."""
+        death = self._death
+        if death is not None and death.replica == replica and death.back_at is None:
+            death.back_at = now
+            self._suspect(replica, now, has_waits=False)
 
     def note_background(self, replica: Replica, now: float) -> None:
         """Note that the engine has accepted work which it does without a connection."""
@@ -218,6 +256,7 @@ class Suspicions(Generic[Replica]):
 
     def forget(self, replica: Replica) -> None:
         """Forget a replica that has left or is not ready. A closed address stays closed until it answers."""
+        self._note_death(replica)
         self.streaks.forget(replica)
         self._histories.pop(replica, None)
         self._drop_evidence(replica)
@@ -282,10 +321,16 @@ class Suspicions(Generic[Replica]):
         case.unanswered_since = math.inf
         if status is None:  # the health check deals with an engine that has died
             return
-        if not is_error(status):
+        if not (is_error(status) or status == BACKEND_FAILED):
             self._clear(replica)
         elif not attempt.is_disturbed or case.tries >= TRIES_BESIDE:
             case.fail(Symptom.ERRORS, status)
+
+    def record_failed_form(self, replica: Replica) -> None:
+        """Note that a probe got its answer only after another form of the same task had failed."""
+        streak = self.streaks.open.get(replica)
+        if streak is not None and not self._histories[replica].has_answered_client:
+            streak.is_confirmed = True
 
     def record_sign(self, replica: Replica, sign: Sign, now: float) -> None:
         """Take a reading of an engine's progress."""
@@ -296,6 +341,7 @@ class Suspicions(Generic[Replica]):
         """Note the answer to a probe, which may also be that of an update."""
         history = self._histories[replica]
         history.has_answered_probe = True
+        self._death = None
         history.output_at = now
         history.waited = 0.0
 
@@ -331,21 +377,53 @@ class Suspicions(Generic[Replica]):
             for replica, case in self.cases.items()
             if case.stage is None and not self._histories[replica].cleared_id
         }
-        return tuple(
+        of_streaks = tuple(
             FailingReplica(
                 address=str(replica),
                 errors=streak.count,
                 seconds=int(streak.last - streak.first),
                 status=streak.status,
                 answered_elsewhere=streak.answered_elsewhere,
+                confirmed=streak.is_confirmed,
             )
             for replica, streak in self.streaks.recent(now).items()
             if streak.answered_elsewhere or replica not in undecided
         )
+        return of_streaks or self._failing_by_death(now)
+
+    def longest_wait(self) -> int:
+        """Count the seconds of the longest wait in vain whose probe has no result yet."""
+        return int(max((each.longest_wait for each in self.cases.values() if each.stage is None), default=0))
 
     def answered_probe(self) -> tuple[str, ...]:
         """Return the report's field `answered_probe`."""
         return tuple(str(replica) for replica, each in self._histories.items() if each.has_answered_probe)
+
+    def _note_death(self, replica: Replica) -> None:
+        death = self._death
+        has_come_back = death is not None and death.replica == replica and death.back_at is not None
+        streak = self.streaks.open.get(replica)
+        is_cut = streak is not None and streak.status == HTTPStatus.BAD_GATEWAY
+        if is_cut and self.has_control_plane and not self._histories[replica].has_answered_client:
+            self._death = _Death(replica, is_repeated=has_come_back)
+        elif death is not None and has_come_back:
+            death.is_repeated = True
+
+    def _failing_by_death(self, now: float) -> tuple[FailingReplica, ...]:
+        death = self._death
+        if death is None or death.back_at is None:
+            return ()
+        if not death.is_repeated or now - death.back_at >= STALE_AFTER:
+            return ()
+        entry = FailingReplica(
+            address=str(death.replica),
+            errors=1,
+            seconds=0,
+            status=HTTPStatus.BAD_GATEWAY,
+            answered_elsewhere=False,
+            confirmed=True,
+        )
+        return (entry,)
 
     def _suspect(self, replica: Replica, now: float, *, has_waits: bool) -> None:
         due_at = max(now, self._histories[replica].probed_at + PAUSE_SECONDS)

@@ -85,6 +85,7 @@ class ProxyContext:
         self.outbox = Outbox(self.loop, self.exchanges)
         self._older: set[OpenExchange] = set()
         self.stalls = StallWatch(self.exchanges)
+        self._counted_until = self.loop.time()
         self.loop.call_later(1.0, self._look_for_stalls)
         self.loop.call_later(SILENCE, self._look_again)
 
@@ -116,7 +117,9 @@ class ProxyContext:
 
     def _look_for_stalls(self) -> None:
         self.loop.call_later(1.0, self._look_for_stalls)
-        self.stalls.look()
+        seconds = max(round(self.loop.time() - self._counted_until), 1)
+        self._counted_until += seconds
+        self.stalls.look(seconds)
 
     def _look_again(self) -> None:
         self.cover_silence()

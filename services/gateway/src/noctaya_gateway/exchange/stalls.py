@@ -1,7 +1,7 @@
 """Ends the requests that an engine will never answer, and leaves those of a slow one alone (rule G20).
 
-One look a second at all running requests costs their chunks nothing. Looks are counted in place of time, so a
-gateway that was suspended, or short of CPU, does not take its own pause for the engine's.
+One look a second at all running requests costs their chunks nothing. A look that comes late counts the time
+that has passed, but ends no request for it: the engine's output may still wait to be read.
 """
 
 from __future__ import annotations
@@ -38,6 +38,8 @@ GONE_SECONDS: Final = 60
 """Silence after which a replica that has left its service, and answers no check, is given up."""
 SUSPECT_SECONDS: Final = 240
 """Silence after which a stream counts as a wait in vain. Heartbeats keep its client from giving up."""
+LONGEST_PAUSE: Final = 30
+"""Seconds between two looks at most. After more the gateway was suspended, and its engines may have been."""
 
 _LOOK_SLACK: Final = 2
 """Requests that came within so many seconds of a stalled one end with it."""
@@ -106,10 +108,9 @@ class _Request:
             self.begun = not (only_opens or _COMMENTS.fullmatch(tail))
         return True
 
-    @property
-    def is_silent_stream(self) -> bool:
-        """Whether its response has begun, and has just been silent for another `SUSPECT_SECONDS`."""
-        return self.sent > 0 and self.silent > 0 and self.silent % SUSPECT_SECONDS == 0
+    def is_silent_stream(self, seconds: int) -> bool:
+        """Tell whether it has begun, and these seconds complete another `SUSPECT_SECONDS` of silence."""
+        return self.sent > 0 and self.silent >= SUSPECT_SECONDS and self.silent % SUSPECT_SECONDS < seconds
 
     @property
     def waits_for_client(self) -> bool:
@@ -133,8 +134,8 @@ class _Replica:
         self._check: asyncio.Task[bool] | None = None
         self._hangs = False
 
-    def look(self) -> None:
-        """Count one more second for the requests that have had nothing.
+    def look(self, seconds: int) -> None:
+        """Count so many more seconds for the requests that have had nothing.
 
         An engine serves in order of arrival, so output for a request is progress for all later ones. Those
         before a request are finite, and so is its wait.
@@ -147,7 +148,8 @@ class _Replica:
                 if connection.served > request.served:
                     heard = moved = True
                 continue
-            request.seconds += 1
+            passed = seconds if request.seconds >= 0 else 1  # a new request has come at some time since
+            request.seconds += passed
             heard |= connection.had_data
             connection.had_data = False
             answer = exchange.transaction.answer
@@ -161,15 +163,15 @@ class _Replica:
             if (work := exchange.transaction.work) is not None and request.slow > 1:
                 self.service.room.end(work)  # the engine isn't working on it
             moved |= progressed or request.slow > 0
-            request.silent = 0 if moved else request.silent + 1
-            if work is not None and request.is_silent_stream:
+            request.silent = 0 if moved else request.silent + passed
+            if work is not None and request.is_silent_stream(passed):
                 self.service.balancer.note_wait(self.address, work.began_at)
         if heard:
             self._note_output()
             self.silent = 0
         elif self.silent is not None:
-            self.silent += 1
-        self.unanswered += 1
+            self.silent += seconds
+        self.unanswered += seconds
         self._follow_check(heard=heard)
 
     def _note_output(self) -> None:
@@ -203,10 +205,10 @@ class _Replica:
             self._check.cancel()
             self._check = None
 
-    def end_hopeless(self) -> None:
-        """End the requests that have waited for too long."""
+    def end_hopeless(self, late: int) -> None:
+        """End the requests that had waited for too long when this look was due, `late` seconds ago."""
         service = self.service
-        if self._hangs and self.unanswered >= self._limit:
+        if self._hangs and self.unanswered - late >= self._limit:
             reason = f"The model server has answered nothing for {self.unanswered} seconds."
             self._log("backend is given up")
             for exchange, request in tuple(self.requests.items()):
@@ -215,7 +217,7 @@ class _Replica:
         elif timeout := service.settings.stall_timeout:
             for exchange, request in tuple(self.requests.items()):
                 limit = timeout if request.begun else timeout * FIRST_OUTPUT_FACTOR
-                if request.silent >= limit and exchange.connection is request.connection:
+                if request.silent - late >= limit and exchange.connection is request.connection:
                     self._log("answer has stalled")
                     service.counts.upstream_error("stall")
                     error = BackendStalled(request.silent, begun=request.begun)
@@ -255,15 +257,17 @@ class StallWatch:
         self._replicas: dict[tuple[Service, Address], _Replica] = {}
         self._followed: set[Watched] = set()
 
-    def look(self) -> None:
-        """Called once a second."""
+    def look(self, seconds: int = 1) -> None:
+        """Called about once a second, with the `seconds` since the last call."""
+        if seconds > LONGEST_PAUSE:
+            seconds = 1
         self._follow_new()
         for replica in self._replicas.values():
-            replica.look()
+            replica.look(seconds)
         self._publish()
         for key, replica in tuple(self._replicas.items()):
             if replica.requests:
-                replica.end_hopeless()
+                replica.end_hopeless(late=seconds - 1)
             else:
                 replica.stop_check()
                 del self._replicas[key]

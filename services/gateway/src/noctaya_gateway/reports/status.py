@@ -179,7 +179,7 @@ def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedSer
         },
         progress_seconds=min(service.silence.replicas.values(), default=None),
         silent_seconds=service.silence.stream,
-        unanswered_seconds=service.silence.first_output,
+        unanswered_seconds=max(service.silence.first_output, service.balancer.suspicions.longest_wait()),
         resumed=service.resumed.total,
         adapters=None if service.watch is None else service.watch.adapters.report(),
         prompt_cache_problem="" if service.prompt_cache is None else service.prompt_cache.problem,

@@ -20,7 +20,7 @@ from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.json_client import Unreadable
-from noctaya_gateway.backends.suspicions import NOT_YET, Activity, Attempt, is_error
+from noctaya_gateway.backends.suspicions import BACKEND_FAILED, NOT_YET, Activity, Attempt, is_error
 from noctaya_gateway.catalogue.model_list import ModelList
 from noctaya_gateway.engines.progress import signs_of
 from noctaya_gateway.engines.room_reader import Read, source_of
@@ -58,6 +58,8 @@ class Examiner:
     """Whether a replica runs a request of any gateway."""
     running_at: Callable[[Address], int]
     """How many of this gateway's requests a replica is known to work on."""
+    says_unready: Callable[[Address], bool]
+    """Whether a replica answers its health checks with an error."""
     prompt_cache: Callable[[], PromptCache | None]
     send: Callable[[Address, Form, str], Awaitable[int | None]]
     read: Read
@@ -114,7 +116,8 @@ class Examiner:
                 self.balancer.suspicions.record_sign(address, sign, self.clock())
 
     def _activity(self, address: Address) -> Activity:
-        if not self.balancer.is_ready(address) or self.balancer.is_drained(address):
+        is_up = self.balancer.is_ready(address) or self.says_unready(address)
+        if not is_up or self.balancer.is_drained(address):
             return Activity.AWAY
         if (cache := self._cache_of(address)) is not None and cache.lock.locked():
             return Activity.SAVING
@@ -151,13 +154,13 @@ class Examiner:
             for form in forms_of(task):
                 placed = await self._in_spare_slot(address, form) if task is Task.GENERATE else form
                 status = await self.send(address, placed, model)
-                if (
-                    status is None
-                    or status in NOT_YET
-                    or HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES
-                ):
+                if status is None or status in NOT_YET:
                     return status
-                if is_error(status):
+                if HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
+                    if task in errors:
+                        self.balancer.suspicions.record_failed_form(address)
+                    return status
+                if is_error(status) or (status == BACKEND_FAILED and self.says_unready(address)):
                     errors.setdefault(task, status)
                 elif status not in _NO_ROUTE:
                     refused.add(task)

@@ -100,6 +100,7 @@ class ReplicaWatch:
     def start(self) -> None:
         """Begin, with the first addresses at once."""
         self._balancer.on_suspicion = self._take_up_suspicion
+        self._balancer.suspicions.has_control_plane = self._settings.running_replicas_file is not None
         self._discovery.start()
 
     def change(
@@ -225,6 +226,9 @@ class ReplicaWatch:
         if outcome is Outcome.READY and not self._balancer.is_ready(address):
             await self._before_ready(address)
         elif outcome is Outcome.READY:
+            self._balancer.suspicions.note_ready(address, asyncio.get_running_loop().time())
+            if self._balancer.suspicions.cases:
+                self._take_up_suspicion()
             self._look_at_notice()
         return outcome
 
@@ -253,6 +257,20 @@ class ReplicaWatch:
         self._prover = self._prover or self._new_prover()
         self._prover.look_soon()
 
+    def _take_up_unwell(self, address: Address) -> None:
+        """Suspect a replica that gets no requests any more, so that no client can."""
+        if self._says_unready(address):
+            self._balancer.suspicions.note_unwell(address, asyncio.get_running_loop().time())
+            self._take_up_suspicion()
+
+    def _says_unready(self, address: Address) -> bool:
+        """Tell whether a replica that is meant to serve answers its health checks with an error."""
+        if self._standby is not None or self._discovery.still_runs(address) is False:
+            return False
+        return any(
+            (each.address, each.outcome) == (address, Outcome.NOT_READY) for each in self._prober.failing()
+        )
+
     def _new_prover(self) -> Prover:
         loop = asyncio.get_running_loop()
         examiner = Examiner(
@@ -261,6 +279,7 @@ class ReplicaWatch:
             settings=lambda: self._settings,
             is_busy=self._room.is_busy,
             running_at=self._room.running_at,
+            says_unready=self._says_unready,
             prompt_cache=self._prompt_cache,
             send=self._send_form,
             read=self._read_body,
@@ -355,6 +374,7 @@ class ReplicaWatch:
             fall=settings.probe_fall,
             is_urgent=self._is_urgent,
             on_reconnect=self._on_reconnect,
+            on_unwell=self._take_up_unwell,
             supervisor=self._supervisor,
         )
 

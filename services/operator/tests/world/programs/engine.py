@@ -168,6 +168,8 @@ class Engine:
         self._container = container
         self._file = file
         self.defect = defect
+        self.has_lost_its_device = False
+        """If so, it answers as TEI does."""
         self._received = received
         self.lora = lora
         self._key = container.value("--api-key", container.env.get("VLLM_API_KEY", ""))
@@ -208,8 +210,13 @@ class Engine:
         self._end(Exit(0))
 
     def take(self, connection: Connection, path: str, key: str, body: bytes) -> None:
-        if path == "/health":
+        if self.has_lost_its_device:
+            connection.reply(424 if body else 503, {"error": "CUDA_ERROR_ILLEGAL_ADDRESS"})
+        elif path == "/health":
             connection.reply(200, {})
+        elif path.startswith("/health_generate"):
+            if self.defect is not Defect.NEVER_ANSWERS:
+                connection.reply(200, {})
         elif self._key not in {"", key}:
             connection.reply(401, {"error": "Unauthorized"})
         elif path in (pages := self.lora.pages()):

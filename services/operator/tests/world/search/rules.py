@@ -152,7 +152,7 @@ def status_is_true(case: Case) -> Findings:
                 yield "4. the status of a failed update is not red", f"it is not {kind}"
     if not visit.answer.ok:
         is_green = visit.status.get("phase") in {"Ready", "ScaledToZero"} and not complaint
-        if is_green and not kept_asleep(case):
+        if is_green and not _excused(case, kept_asleep, model_takes_no_chats):
             yield "4. the status is green without an answer", visit.answer
         has_gone_back = visit.update.get("state") == "RolledBack" and case.last_good is not None
         is_prevented = _excused(
@@ -212,6 +212,12 @@ def comes_to_rest(record: Record, end: int) -> Iterator[Broken]:
 def kept_asleep(case: Case) -> bool:
     """Your schedule keeps the model asleep."""
     return is_kept_asleep(case.visit.service)
+
+
+def model_takes_no_chats(case: Case) -> bool:
+    """Without a policy, you may mean a base model. It works, and its 400 says why it takes no chats."""
+    answer = case.visit.answer
+    return not case.is_protected and answer.status == 400 and "no chat template" in str(answer)
 
 
 def keys_are_missing(case: Case) -> bool:

@@ -45,6 +45,7 @@ from world.search.record import (
     Visit,
 )
 from world.search.sites import SECRETS, SITES, furnish
+from world.search.statuses import complaint_in
 from world.search.story import Changes, Step, Story
 from world.search.witness import Witness, is_noctayas, notices_on
 from world.trace import note
@@ -336,6 +337,8 @@ class Stage(Faults):
         if not (answers[0].ok or is_settled):
             await self.pause(RECOVERY)
             answers.append(await self.ask(name))
+        if answers[-1].status >= 500 and not complaint_in(world.status(name)):
+            await self.pause(SETTLING)  # one error proves nothing, so a test request comes first
         pod = answers[-1].pod
         holders = [other for other in self._services if any(map(_holds_a_gpu, world.replicas(other)))]
         sources = world.files("models")

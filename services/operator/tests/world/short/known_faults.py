@@ -17,28 +17,7 @@ class KnownFault:
     rules: list[str]
 
 
-KNOWN_FAULTS = [
-    KnownFault(
-        "Without a policy, the status stays green for an image whose Pods each fail at most two requests.",
-        ["Replace: image that answers 500, asleep"],
-        ["4. the status is green without an answer", "16. no red status names the cause"],
-    ),
-    KnownFault(
-        "Without a policy, no test request is sent, so a new Pod is still green after one failed request.",
-        [
-            "Rollback: policy removed + image that answers 500, awake",
-            "Rollback: policy removed + image that fails only chats, awake",
-            "Rollback: policy removed + image without a chat template, asleep",
-            "Rollback: policy removed + weights that kill the engine, awake",
-        ],
-        ["4. the status is green without an answer"],
-    ),
-    KnownFault(
-        "A gateway counts silence in polls, which stories slow down, so EngineSilent comes late in them.",
-        ["Rollback: policy removed + image that never answers, awake"],
-        ["4. the status is green without an answer"],
-    ),
-]
+KNOWN_FAULTS: list[KnownFault] = []
 
 
 def known_rules(story: str) -> set[str]:
