@@ -22,7 +22,6 @@ from world.search import Story, broken_rules
 from world.search.edits import MEANINGFUL, fields_of
 from world.search.faults import Faults
 from world.search.manifests import KEEP, KINDS, changed, minimal, need_not_yield
-from world.search.record import Broken
 from world.search.shrinking import shrink
 from world.search.sites import SITES
 from world.search.stage import first_manifests, play
@@ -31,9 +30,8 @@ from world.search.story import Changes
 from world.short import excuses, outcomes
 from world.short.expectations import unmet
 from world.short.incident import ASLEEP, AWAKE
-from world.short.known_faults import KNOWN_FAULTS, beyond_the_known
 from world.short.recordings import RECORDINGS, Recording
-from world.short.stories import ShortStory, pairs, singles
+from world.short.stories import ShortStory, singles
 
 STEPS_IN_USE = [step for each in singles() for step in each.story.steps]
 
@@ -98,21 +96,9 @@ def test_the_api_server_accepts_each_edit_of_a_story() -> None:
             assert changed(manifests[name], changes) != manifests[name], short.name
 
 
-def test_outcomes_and_known_faults_belong_to_stories() -> None:
+def test_outcomes_belong_to_stories() -> None:
     for recording in RECORDINGS:
         assert list(recording.stories) == [each.name for each in singles()]
-    names = {each.name for each in (*singles(), *pairs())}
-    assert {name for fault in KNOWN_FAULTS for name in fault.stories} <= names
-
-
-def test_a_known_fault_excuses_nothing_else_and_fails_once_it_is_mended() -> None:
-    story = KNOWN_FAULTS[0].stories[0]
-    known = [Broken(rule, 1, "chat", "") for rule in KNOWN_FAULTS[0].rules]
-    other = Broken("another rule", 1, "chat", "")
-
-    assert beyond_the_known(story, [*known, other]) == [other]
-    assert beyond_the_known("another story", known) == known
-    assert "mended" in beyond_the_known(story, [])[0].rule
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,6 @@ from world.search.stage import play
 from world.search.stories import STEPS, story_of
 from world.search.story import Story
 from world.short.expectations import unmet
-from world.short.known_faults import beyond_the_known
 from world.short.recordings import RECORDINGS
 from world.short.stories import ShortStory, pairs, singles
 
@@ -113,7 +112,7 @@ def _judge_short(short: ShortStory, options: argparse.Namespace) -> list[Broken]
                 recording.accept(short.name, record)
             elif not options.prompt:
                 found += recording.compare(short.name, record)
-    return beyond_the_known(short.name, found)
+    return found
 
 
 def _play_long(options: argparse.Namespace) -> Iterator[bool]:

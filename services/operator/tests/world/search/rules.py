@@ -1,7 +1,7 @@
 """The rules that hold once the faults have ended, and all their exceptions.
 
 An exception is a function whose docstring is the reason that a user would be given. It may say that no
-program could have done better, or that the owner forbade it. Anything else belongs in `known_faults.py`.
+program could have done better, or that the owner forbade it. Anything else is a fault to mend.
 """
 
 from __future__ import annotations

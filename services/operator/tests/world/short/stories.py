@@ -9,7 +9,6 @@ from zlib import crc32
 from world.search.story import Step, Story
 from world.short.catalog import SETUPS
 from world.short.incident import ASLEEP, AWAKE, Incident, Setup
-from world.short.known_faults import known_rules
 
 UNTIL_ASLEEP = 1000
 """Seconds after which the last replica has gone, and a rented node too."""
@@ -51,17 +50,13 @@ def singles() -> list[ShortStory]:
 
 
 def pairs() -> list[ShortStory]:
-    """Play each pair in one state, which follows from its names. Leave out what fails alone already."""
+    """Play each pair in one state, which follows from its names."""
     stories = []
     for setup in SETUPS:
         kinds = setup.kinds or [[each] for each in setup.incidents]
         for pair in chain.from_iterable(starmap(product, combinations(kinds, 2))):
-            states = [state for state in (ASLEEP, AWAKE) if all(_holds(setup, each, state) for each in pair)]
+            states = [state for state in (ASLEEP, AWAKE) if all(state in each.states for each in pair)]
             if states:
                 number = crc32(" ".join(each.name for each in pair).encode())
                 stories.append(ShortStory(setup, pair, states[number % len(states)]))
     return stories
-
-
-def _holds(setup: Setup, incident: Incident, state: str) -> bool:
-    return state in incident.states and not known_rules(ShortStory(setup, (incident,), state).name)
