@@ -216,6 +216,12 @@ def test_an_excuse_covers_only_the_requests_that_it_explains() -> None:
 @pytest.mark.parametrize(
     ("name", "target", "value", "rule"),
     [
+        (
+            "llama-server: hangs under streams that stay",
+            "noctaya_gateway.engines.progress._SOURCES",
+            {},
+            "23",
+        ),
         ("passing faults: driver is reinstalled", f"{retry.__name__}._may_retry", lambda *_: False, "24"),
     ],
 )

@@ -7,6 +7,7 @@ from collections import Counter
 
 from cluster import NAMESPACE
 from noctaya_api import names
+from noctaya_kit.simulation.processes import LONGEST_STRIDE
 from noctaya_operator.kinds import LLM_SERVICES
 from noctaya_operator.kube.objects import Object, annotations_of
 
@@ -49,6 +50,9 @@ from world.search.statuses import complaint_in
 from world.search.story import Changes, Step, Story
 from world.search.witness import Witness, is_noctayas, notices_on
 from world.trace import note
+
+TIMED_STRIDE = 2
+"""The seconds by which a poll may be late between a stream and the next check, since a rule times that."""
 
 
 def first_manifests(story: Story) -> Manifests:
@@ -225,6 +229,7 @@ class Stage(Faults):
 
     def stream(self, name: str, seconds: float) -> None:
         """Ask for a stream whose first token takes that long. Heartbeats keep its client waiting."""
+        self._world.clock.longest_stride = TIMED_STRIDE
         self._sent.append(self._world.state.spawn(self._request(name, seconds, stream=True)))
 
     async def keep_asking(self, name: str, seconds: float) -> None:
@@ -318,6 +323,7 @@ class Stage(Faults):
 
     async def check(self) -> None:
         """End the faults, and visit each service."""
+        self._world.clock.longest_stride = LONGEST_STRIDE
         await self._end_faults()
         await self.pause(SETTLING)
         for name in self._services:

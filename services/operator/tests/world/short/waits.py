@@ -7,6 +7,7 @@ from functools import partial
 from world.search.manifests import GATEWAY
 from world.short.excuses import (
     engine_ended,
+    engine_hangs,
     fault_has_just_passed,
     gpu_is_away,
     nothing_can_come,
@@ -56,8 +57,21 @@ def _deleted_in_a_wait(what: str) -> Incident:
     )
 
 
+_STREAMS = [("stream", "chat", 1), ("pause", 180)] * 4
 _ON_LLAMA_SERVER = [
-    _awake("long prompt", [("pause", 100), ("stream", "chat", 900), ("pause", 900)], restarts=False),
+    _awake(
+        "hangs under streams that stay",
+        [("pause", 100), ("spoil_engine", "chat", "NEVER_ANSWERS"), *_STREAMS],
+        cause="did not answer a test request",
+        unanswered=(engine_hangs,),
+    ),
+    # The probe waits for the only slot, as any request would. The engine makes progress, and stays.
+    _awake(
+        "long prompt",
+        [("pause", 100), ("stream", "chat", 900), ("pause", 900)],
+        cause="did not answer a test request",
+        restarts=False,
+    ),
 ]
 
 _ASKING = ("keep_asking", "chat", 1800)
