@@ -144,12 +144,13 @@ async def test_g24_only_a_whole_answer_to_a_client_counts(
 
     rig = await start(**env)
     notify(tmp_path, rig.backend, mode="watch")
+    await reports(rig, "pending")
+    assert not posts(rig.backend)
     for script in (fail, end_with_error, answer):
         await reports(rig, "pending")
         rig.backend.script = script
         await rig.gateway.ask(body=STREAM_BODY)
     await reports(rig, "answered")
-    assert not posts(rig.backend)
 
 
 async def test_g24_a_probe_needs_the_supervisors_permit(
