@@ -178,6 +178,80 @@ async def test_a_gateway_that_stops_without_requests_starts_no_model() -> None:
 
 
 @simulated
+async def test_a_gateway_on_a_lost_node_starts_no_model() -> None:
+    async with serving() as world:
+        (gateway,) = gateways(world)
+        world.set_node(gateway.node.name, up=False)
+        await world.settle(MINUTE)
+        world.state.delete_pod(gateway)
+        await world.settle(MINUTE)
+        assert len(world.replicas(ever=True)) == 1
+
+
+@pytest.mark.parametrize("frontend", ["two", pytest.param("shared", marks=FURTHER)])
+@simulated
+async def test_a_gateway_on_a_lost_node_is_not_told_that_its_model_is_stuck(frontend: str) -> None:
+    async with serving(frontend) as world:
+        lost = gateways(world)
+        world.add_node(Node("system-2", gpus=0))
+        world.occupy("gpu-1")
+        world.set_node("system", up=False)
+        await world.settle(MINUTE)
+        world.cordon("gpu-1")
+        for pod in list(world.state.pods_on(world.state.nodes["system"])):
+            world.state.delete_pod(pod)
+        await world.change(scaling={"min": 1})
+        await world.settle(MINUTE)
+        assert all(pod.is_leaving for pod in lost)
+        assert world.status()["podWait"]
+        assert any(pod.is_ready and not pod.is_leaving for pod in gateways(world))
+        assert not is_told_stuck(world)
+
+
+def is_told_stuck(world: World) -> bool:
+    staying = (gateway_in(pod) for pod in gateways(world) if pod.is_ready and not pod.is_leaving)
+    return any(service.prewarming.stuck for gateway in staying for service in gateway.services)
+
+
+@simulated
+async def test_a_long_answer_of_the_fallback_starts_no_model() -> None:
+    async with serving("shared") as world:
+        world.add_node(Node("gpu-2"))
+        await world.create("code", labels={"gateway": "shared"}, scaling={"min": 1})
+        await world.change(endpoint={"fallback": "code", "requestsToWake": 3})
+        await world.settle(3 * MINUTE)
+        asked = world.ask(model="chat", seconds=MINUTE)
+        await world.settle(5)
+        for pod in gateways(world):
+            world.state.delete_pod(pod)
+        assert (await asked).ok
+        assert len(world.replicas(ever=True)) == 1
+
+
+@simulated
+async def test_a_preemption_is_awaited() -> None:
+    async with serving() as world:
+        world.cordon("gpu-1")
+        asked = await evict_holder(world)
+        await world.until(world.replicas)
+        world.state.update(PODS, world.replicas()[0].key, status={"nominatedNodeName": "gpu-1"})
+        await world.settle(100)
+        world.uncordon("gpu-1")
+        await assert_answered_late(asked)
+
+
+@simulated
+async def test_a_gateway_answers_only_about_its_own_model() -> None:
+    async with World() as world:
+        slow_down(world, download_seconds=LONG)
+        await world.create(cache=PREWARMED)
+        await world.settle(MINUTE)
+        gateway = gateway_in(*gateways(world))
+        assert gateway.readyz(f"{NAMESPACE}/chat") == {"under_way": True}
+        assert gateway.readyz(f"{NAMESPACE}/x") == gateway.readyz("x") == {}
+
+
+@simulated
 async def test_a_copy_is_awaited() -> None:
     async with serving(spec={"cache": PREWARMED | {"maxCopies": 2}}) as world:
         world.add_node(Node("gpu-2"))
@@ -199,6 +273,18 @@ async def test_a_turn_is_awaited() -> None:
         assert (await world.ask("code")).ok
         running = world.ask("code", seconds=100)
         await assert_answered_late(await evict_holder(world))
+        assert (await running).ok
+
+
+@pytest.mark.parametrize("frontend", ["two", pytest.param("one", marks=FURTHER)])
+@simulated
+async def test_a_turn_is_awaited_beyond_the_activation_timeout(frontend: str) -> None:
+    scaling = {"scaleDownStabilization": "30s", "activationTimeout": "2m"}
+    async with serving(frontend, spec={"scaling": scaling}) as world:
+        await world.create("code")
+        assert (await world.ask("code")).ok
+        running = world.ask("code", seconds=360)
+        await assert_answered_late(await evict_holder(world), after=360)
         assert (await running).ok
 
 

@@ -156,9 +156,10 @@ def _awaited(settings: GatewaySettings, gateway: Gateway) -> list[str]:
 
 async def _refuse_stranded(gateway: Gateway, outlook: Outlook) -> None:
     """Refuse the held requests that only another gateway can serve, or none. The listeners are closed by now,
-    so their retries don't come back here."""
+    so their retries don't come back here. The others wait as long as they would at a gateway that stays."""
     while True:
         for service in gateway.services:
+            service.turn.follow_peer(is_queued=outlook.is_queued(service.name))
             if not service.line or service.ready:
                 continue
             operator_starts = outlook.is_under_way(service.name)

@@ -135,6 +135,29 @@ def test_background_work_delays_the_verdict_on_a_stuck_engine():
     assert stands_still(trial, 1, Activity.BUSY)
 
 
+@pytest.mark.parametrize("ends_with_output", [False, True])
+def test_a_slow_step_is_remembered_in_the_next_suspicion(ends_with_output):
+    trial = Trial()
+    trial.close()
+    assert not stands_still(trial, 100, Activity.BUSY)
+    if not ends_with_output:
+        trial.rules.record_sign("a", Sign.MOVED, trial.now)
+    trial.rules.note_output("a", trial.now)
+    trial.after(30)
+    trial.close("next")
+    assert not stands_still(trial, 300, Activity.BUSY)
+    assert stands_still(trial, 1, Activity.BUSY)
+
+
+def test_idle_time_is_no_slow_step():
+    trial = Trial()
+    trial.after(1, status=500)
+    stands_still(trial, 200, Activity.IDLE)
+    trial.rules.record_sign("a", Sign.MOVED, trial.now)
+    trial.close()
+    assert stands_still(trial, 121, Activity.BUSY)
+
+
 def test_an_engine_that_saves_is_not_stuck():
     trial = Trial()
     trial.close()

@@ -14,7 +14,7 @@ from noctaya_api.v1alpha1.llmservice_status import AuthenticationStatus, LLMServ
 from noctaya_core.cluster.limit_ranges import Bounds
 
 from noctaya_operator.cluster.crashes import engine_started
-from noctaya_operator.cluster.symptoms import BackendState
+from noctaya_operator.cluster.symptoms import BackendState, unreported
 from noctaya_operator.kube.objects import (
     Object,
     controlled_by,
@@ -24,7 +24,7 @@ from noctaya_operator.kube.objects import (
     metadata_of,
     time_of,
 )
-from noctaya_operator.kube.pods import active, address_of, finished, is_ready, stopping, template_of
+from noctaya_operator.kube.pods import active, address_of, finished, is_ready, overdue, stopping, template_of
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.copy_record import CopyRecord
 from noctaya_operator.plan.frontend import FrontendPlan
@@ -140,10 +140,15 @@ class Watched:
         """Active Pods of the service's own gateway."""
         return self.active_pods(names.LABEL_GATEWAY)
 
+    @cached_property
+    def stopping_gateway_pods(self) -> Sequence[Object]:
+        """Terminating Pods of the service's own gateway that may still hold requests."""
+        return still_stopping(self.labelled_pods(names.LABEL_GATEWAY), self.now)
+
     @property
     def has_stopping_gateway(self) -> bool:
         """Whether a gateway Pod terminates that may hold requests for the service."""
-        return self.membership.has_stopping_pod or any(map(stopping, self.labelled_pods(names.LABEL_GATEWAY)))
+        return self.membership.has_stopping_pod or bool(self.stopping_gateway_pods)
 
     @property
     def has_only_stopping_gateways(self) -> bool:
@@ -199,6 +204,11 @@ class Watched:
 def engines(pods: Sequence[Object]) -> list[Object]:
     """Select the unfinished Pods of engines, of any runtime. A terminating Pod still has its device."""
     return [pod for pod in pods if names.LABEL_RUNTIME in labels_of(pod) and not finished(pod)]
+
+
+def still_stopping(pods: Sequence[Object], now: datetime) -> list[Object]:
+    """Select the terminating Pods, except those that stay so because their node is lost."""
+    return [pod for pod in pods if stopping(pod) and not unreported(pod) and not overdue(pod, now)]
 
 
 def pods_of(job: Object | None, pods: Sequence[Object]) -> list[Object]:

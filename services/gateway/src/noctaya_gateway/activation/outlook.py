@@ -47,6 +47,11 @@ class Prospect(BaseModel):
         exclude_if=lambda value: not value,
         description="whether the operator has announced a download or another step; only for one service",
     )
+    queued: bool = Field(
+        default=False,
+        exclude_if=lambda value: not value,
+        description="whether `activationTimeout` stands still for that step",
+    )
 
 
 Ask = Callable[[Address, str], Awaitable[Prospect]]
@@ -63,6 +68,7 @@ class _Signs:
     renewed_at: float = -math.inf
     answered_at: float = -math.inf
     was_under_way: bool = False
+    queued_at: float = -math.inf
 
     def note_name(self, now: float, *, is_missing: bool) -> None:
         if not is_missing:
@@ -74,6 +80,7 @@ class _Signs:
     def note_prospect(self, now: float, prospect: Prospect) -> None:
         self.answered_at = now
         self.was_under_way |= prospect.under_way
+        self.queued_at = now if prospect.queued else -math.inf
         renewal = prospect.stuck
         if renewal is None:
             self.stuck_since = None
@@ -130,6 +137,11 @@ class Outlook:
         """Tell whether a gateway that still answers has reported a step that ends with the model's start."""
         signs = self._signs.get(model)
         return signs is not None and signs.was_under_way and self._clock() < signs.answered_at + PATIENCE
+
+    def is_queued(self, model: str) -> bool:
+        """Tell whether the timeouts stand still at the gateway that has just answered."""
+        signs = self._signs.get(model)
+        return signs is not None and self._clock() < signs.queued_at + PATIENCE
 
     async def follow(self, awaited: Callable[[], Iterable[str]]) -> None:
         """Keep asking about the models that requests wait for."""

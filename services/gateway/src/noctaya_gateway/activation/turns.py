@@ -78,6 +78,8 @@ class TurnWatch:
         self._closed = False
         self.notice: TurnNotice | None = None
         """The notice in the file, also a stale one."""
+        self.stops_timeouts = False
+        """Whether the notice is live and says `queued`."""
         self.drain: Drain | None = None
         """The drain in force."""
         self.on_expiry: Callable[[], None] = _nothing
@@ -124,11 +126,17 @@ class TurnWatch:
             self._text, self._stale_at = text, self._timers.time() + STALE_SECONDS
             self.notice = self._parse(text)
         live = self.notice if self.notice is not None and self._timers.time() < self._stale_at else None
-        if self._queue.run(live is not None and live.queued):
+        self.stops_timeouts = live is not None and live.queued
+        if self._queue.run(self.stops_timeouts):
             self._on_queue()
         self._apply(self._in_force(None if live is None else live.drain))
         if self._timer is None and self._file.path is not None and (live or self._awake):
             self._timer = self._timers.call_at(self._timers.time() + INTERVAL, self._tick)
+
+    def follow_peer(self, *, is_queued: bool) -> None:
+        """Stop the timeouts while another gateway does. The notice of a terminating Pod is not renewed."""
+        if self._queue.run(is_queued, "peer"):
+            self._on_queue()
 
     def close(self) -> None:
         """Stop following the file."""

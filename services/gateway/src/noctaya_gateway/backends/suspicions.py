@@ -82,23 +82,23 @@ class _Progress:
 
     still_since: float = math.inf
     still_until: float = -math.inf
-    longest_step: float = 0.0
 
-    def note(self, sign: Sign, now: float) -> None:
+    def note(self, sign: Sign, now: float) -> float:
+        """Take a sign. Return the seconds of the step that it ends, or 0."""
         if sign is Sign.STILL:
             self.still_since = min(self.still_since, now)
             self.still_until = now
-            return
-        if sign is Sign.MOVED:
-            self.longest_step = max(self.longest_step, now - self.still_since)
+            return 0.0
+        step = max(0.0, now - self.still_since) if sign is Sign.MOVED else 0.0
         self.forget_stillness()
+        return step
 
     def forget_stillness(self) -> None:
         self.still_since = math.inf
         self.still_until = -math.inf
 
-    def has_stopped(self, closed_at: float, stall_timeout: float) -> bool:
-        patience = max(stall_timeout, SLOWER_STEP * self.longest_step)
+    def has_stopped(self, closed_at: float, stall_timeout: float, longest_step: float) -> bool:
+        patience = max(stall_timeout, SLOWER_STEP * longest_step)
         return self.still_until - max(self.still_since, closed_at) >= patience
 
 
@@ -171,6 +171,8 @@ class _History:
     probed_at: float = -math.inf
     background_at: float = -math.inf
     has_answered_client: bool = False
+    longest_step: float = 0.0
+    """The longest time without progress after which it went on, in any suspicion."""
     has_answered_probe: bool = False
     cleared_id: str = ""
     """Its last suspicion, whose notice may still be on the way."""
@@ -213,6 +215,7 @@ class Suspicions(Generic[Replica]):
         if self.streaks.open:
             self.streaks.note_output(replica, client, checksum)
         if self.cases and replica in self.cases:
+            self.record_sign(replica, Sign.MOVED, now)
             self.streaks.excused.add(replica)
             self._clear(replica)
 
@@ -303,6 +306,7 @@ class Suspicions(Generic[Replica]):
         replica = attempt.replica
         case = self.cases[replica]
         if status is not None and HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
+            self.record_sign(replica, Sign.MOVED, now)
             self.note_answered_probe(replica, now)
             self.streaks.excused.add(replica)
             self._clear(replica)
@@ -335,7 +339,8 @@ class Suspicions(Generic[Replica]):
     def record_sign(self, replica: Replica, sign: Sign, now: float) -> None:
         """Take a reading of an engine's progress."""
         if (case := self.cases.get(replica)) is not None:
-            case.progress.note(sign, now)
+            history = self._histories[replica]
+            history.longest_step = max(history.longest_step, case.progress.note(sign, now))
 
     def note_answered_probe(self, replica: Replica, now: float) -> None:
         """Note the answer to a probe, which may also be that of an update."""
@@ -468,7 +473,10 @@ class Suspicions(Generic[Replica]):
         is_busy = doing in (Activity.BUSY, Activity.MIXED)
         has_work = is_busy or has_unseen_work
         may_be_stuck = case.is_closed and stall_timeout > 0 and not has_unseen_work
-        case.is_stuck = may_be_stuck and case.progress.has_stopped(case.raised_at, stall_timeout)
+        has_stopped = case.progress.has_stopped(case.raised_at, stall_timeout, history.longest_step)
+        case.is_stuck = may_be_stuck and has_stopped
+        if not (case.is_closed or is_busy or case.attempt):
+            case.progress.forget_stillness()  # an idle engine stands still too, and that is no step
 
         is_alone = case.is_closed and not has_work
         if is_alone and not case.is_alone:

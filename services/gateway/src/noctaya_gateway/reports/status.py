@@ -109,15 +109,21 @@ async def readiness(services: Iterable[Service], supervisor: Supervisor, *, drai
 
 def prospect(services: Services, key: str | None) -> dict[str, object]:
     """Give what `/readyz` adds for a gateway that stops. An unknown name adds nothing, as most others do."""
-    service = None if key is None else services.get(key) or services.catch_all
+    if key is None:
+        return {}
+    # A gateway for one service doesn't know its namespace.
+    only = services.catch_all
+    service = only if only is not None and key.rpartition("/")[2] in only.names.own else services.get(key)
     if service is None or service.ready:
         return {}
+    if service is not only:
+        return Prospect(stuck=service.prewarming.stuck).model_dump()
     notice = service.prewarming.notice()
     service.turn.look(fresh=False)
     is_downloading = notice is not None and not notice.state
-    is_queued = service.turn.notice is not None and service.turn.notice.queued
-    under_way = service is services.catch_all and (is_downloading or is_queued)
-    return Prospect(stuck=service.prewarming.stuck, under_way=under_way).model_dump()
+    queued = service.turn.stops_timeouts
+    under_way = is_downloading or queued
+    return Prospect(stuck=service.prewarming.stuck, under_way=under_way, queued=queued).model_dump()
 
 
 async def list_services(services: Services, chosen: Iterable[Service]) -> bytes:

@@ -33,13 +33,7 @@ from noctaya_operator.kube.objects import (
     metadata_of,
     time_of,
 )
-from noctaya_operator.kube.pods import (
-    container_status,
-    is_evicted_from_lost_node,
-    is_ready,
-    state_of,
-    stopping,
-)
+from noctaya_operator.kube.pods import container_status, is_ready, state_of
 from noctaya_operator.plan.autoscaling import (
     SAFE_COOLDOWN,
     Autoscaling,
@@ -149,16 +143,15 @@ def _hold_at(replicas: int | None) -> _Order:
 def _awaited_at_stopping_gateway(facts: FrontendFacts, plan: FrontendPlan) -> tuple[bool, float | None]:
     """Tell whether a start is needed for requests that KEDA can't see, and in how many seconds that changes.
 
-    A gateway without requests ends at once, so one that is still there has some, unless its node is lost.
+    A gateway without requests ends at once, so one that is still there has some, and it ends their wait
+    itself. It can't be asked, since its listeners are closed.
     """
     is_forced = names.ANNOTATION_KEDA_FORCE_ACTIVATION in annotations_of(facts.scaled_object or {})
     if plan.aggregated or facts.backend.ready or (facts.backend.desired and not is_forced):
         return False, None
-    pods = filter(stopping, facts.labelled_pods(names.LABEL_GATEWAY))
-    ages = [_seconds_since_deletion(pod, facts) for pod in pods if not is_evicted_from_lost_node(pod)]
-    timeout = plan.scaling.activation_timeout.seconds
-    changes = (limit - age for age in ages for limit in (IDLE_GATEWAY_ENDS, timeout) if age < limit)
-    return any(IDLE_GATEWAY_ENDS <= age < timeout for age in ages), soonest(*changes)
+    ages = [_seconds_since_deletion(pod, facts) for pod in facts.stopping_gateway_pods]
+    changes = (IDLE_GATEWAY_ENDS - age for age in ages if age < IDLE_GATEWAY_ENDS)
+    return any(age >= IDLE_GATEWAY_ENDS for age in ages), soonest(*changes)
 
 
 def _seconds_since_deletion(pod: Object, facts: FrontendFacts) -> float:

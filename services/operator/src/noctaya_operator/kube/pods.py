@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from datetime import datetime, timedelta
 from typing import Any, Final
 
-from noctaya_operator.kube.objects import Object, condition_holds, condition_of, deleting
+from noctaya_operator.kube.objects import Object, condition_holds, condition_of, deleted_at, deleting
 
 INIT: Final = "initContainerStatuses"
 MAIN: Final = "containerStatuses"
+_OVERDUE: Final = timedelta(minutes=1)
 _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
 
 
@@ -26,6 +28,17 @@ def active(pod: Object) -> bool:
 def stopping(pod: Object) -> bool:
     """Whether a Pod is terminating, and has not finished yet."""
     return deleting(pod) and not finished(pod)
+
+
+def overdue(pod: Object, now: datetime) -> bool:
+    """Whether a Pod is still terminating well after its grace period, as on a lost node."""
+    end = deleted_at(pod)
+    return end is not None and end + _OVERDUE < now
+
+
+def is_nominated(pod: Object) -> bool:
+    """Whether the scheduler is making room for a Pod, by preempting others."""
+    return bool((pod.get("status") or {}).get("nominatedNodeName"))
 
 
 def is_evicted_from_lost_node(pod: Object) -> bool:

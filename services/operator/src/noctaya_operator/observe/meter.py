@@ -29,10 +29,9 @@ from noctaya_operator.kube.objects import (
     deleting,
     key_of,
     labels_of,
-    metadata_of,
     uid_of,
 )
-from noctaya_operator.kube.pods import is_ready, node_of
+from noctaya_operator.kube.pods import is_ready, node_of, overdue
 from noctaya_operator.kube.resources import PODS
 from noctaya_operator.observe.busy_poller import Answers, BusyPoller
 from noctaya_operator.observe.caches import BY_SHARED_DEVICE, Caches
@@ -43,8 +42,6 @@ from noctaya_operator.plan.autoscaling import last_active
 from noctaya_operator.room.claims import device_class_of
 from noctaya_operator.watched import Watched, operations_addresses
 
-_OVERDUE: Final = timedelta(minutes=1)
-"""A Pod that is still terminating this long after its grace period is on a lost node, and is not asked."""
 _DEAD_AFTER: Final = 60.0
 """Seconds after which a gateway that is neither ready nor answers is taken to have no requests."""
 
@@ -114,7 +111,7 @@ class Meter:
         account.created = creation_time(watched.service)
         before = watched.status.usage or account.usage
         gateways = dict(self._gateways(watched, shared))
-        account.urls = sorted(url for url, pod in gateways.items() if not _overdue(pod, watched.now))
+        account.urls = sorted(url for url, pod in gateways.items() if not overdue(pod, watched.now))
         account.leaving = [url for url in account.urls if deleting(gateways[url])]
         account.stopping = bool(account.leaving) or any(map(deleting, pods))
         account.shown_until = self._horizon(key)
@@ -252,13 +249,9 @@ def _has_all(answers: Answers | None, gateways: Mapping[str, Object], watched: W
 def _is_dead(gateway: Object, watched: Watched) -> bool:
     # A gateway that drains is not ready either, but its kubelet says so.
     if deleting(gateway) and not unreported(gateway):
-        return _overdue(gateway, watched.now)
+        return overdue(gateway, watched.now)
     unchanged_for = watched.age(condition_of(gateway, "Ready").get("lastTransitionTime"))
     return not is_ready(gateway) and unchanged_for >= _DEAD_AFTER
-
-
-def _overdue(pod: Object, now: datetime) -> bool:
-    return deleting(pod) and datetime.fromisoformat(metadata_of(pod)["deletionTimestamp"]) + _OVERDUE < now
 
 
 def _without_history(usage: UsageStatus) -> UsageStatus:

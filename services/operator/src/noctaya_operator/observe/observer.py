@@ -117,8 +117,9 @@ class Observer:
         )
         hpa_name = (objects.get(named.scaled_object, {}).get("status") or {}).get("hpaName")
         pods = caches.of_service(PODS, key)
+        now = self.now()
         return Watched(
-            now=self.now(),
+            now=now,
             service=service,
             status=status,
             objects=objects,
@@ -131,7 +132,7 @@ class Observer:
             storage_classes=caches.storage_classes(),
             own_keys_unreadable=self.key_files.are_unreadable(key, pods),
             bounds=caches.bounds(key.namespace),
-            membership=self.gateways.membership(service, status),
+            membership=self.gateways.membership(service, status, now),
         )
 
     async def is_namespace_deleted(self, watched: Watched) -> bool:

@@ -108,6 +108,7 @@ def keep_pod(obj: Object) -> Object:
         "reason",
         "message",
         "podIP",
+        "nominatedNodeName",
         "conditions",
         "initContainerStatuses",
         "containerStatuses",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
@@ -12,7 +13,7 @@ from noctaya_api.v1alpha1.llmservice_status import LLMServiceStatus
 
 from noctaya_operator.cluster.model_names import Rival, spellings
 from noctaya_operator.kube.objects import Key, Object, deleting, key_of, labels_of, metadata_of, uid_of
-from noctaya_operator.kube.pods import active, is_ready, stopping
+from noctaya_operator.kube.pods import active, is_ready
 from noctaya_operator.object_names import GatewayNames, ObjectNames, deployment_ref
 from noctaya_operator.observe.caches import Caches
 from noctaya_operator.observe.catalogs import GatewayCatalog
@@ -23,7 +24,7 @@ from noctaya_operator.plan.autoscaling import asked_gateway
 from noctaya_operator.plan.keys import keys_of_document, lacks_record
 from noctaya_operator.plan.move import shared_target
 from noctaya_operator.render import shards
-from noctaya_operator.watched import Membership
+from noctaya_operator.watched import Membership, still_stopping
 
 ASK_DELAY: Final = 0.5
 """Seconds for which services that begin to wait for a delivery are collected."""
@@ -70,7 +71,7 @@ class SharedGateways:
                 return name, document
         return "", {}
 
-    def membership(self, service: Object, status: LLMServiceStatus) -> Membership:
+    def membership(self, service: Object, status: LLMServiceStatus, at: datetime) -> Membership:
         """The facts about a service and the LLMGateway that it uses, or else the one that selects it."""
         key = key_of(service)
         selecting = self.catalog.selecting(key.namespace, labels_of(service))
@@ -81,6 +82,7 @@ class SharedGateways:
         if gateway is None:
             return Membership(selecting=selecting, documented_keys=documented_keys)
         documents, pods, now = self.documents(shared), self.pods(shared), loop_time()
+        leaving = still_stopping(self.caches.of_gateway(shared, label=names.LABEL_GATEWAY), at)
         fallback = _fallback_of(service)
         return Membership(
             selecting=selecting,
@@ -88,7 +90,7 @@ class SharedGateways:
             gateway=gateway,
             deployment=self.live.cached(deployment_ref(shared)),
             pods=pods,
-            has_stopping_pod=any(map(stopping, self.caches.of_gateway(shared, label=names.LABEL_GATEWAY))),
+            has_stopping_pod=bool(leaving),
             scalers=self.caches.of_gateway(shared, label=names.LABEL_SCALER),
             scaler_service=self.live.cached(GatewayNames(gateway).scaler_service),
             files=documents.files(key.name),

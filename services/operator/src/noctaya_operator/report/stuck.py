@@ -16,7 +16,8 @@ from noctaya_core.cluster.waits import WAITS, Outlook
 from noctaya_operator.decide.outcome import Outcome
 from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.judge.turns import is_queued
-from noctaya_operator.kube.pods import node_of
+from noctaya_operator.kube.objects import key_of
+from noctaya_operator.kube.pods import is_nominated, node_of
 from noctaya_operator.plan.download import JobState
 
 
@@ -27,7 +28,8 @@ def is_stuck(facts: FrontendFacts, outcome: Outcome) -> bool:
         return False
     if WAITS[wait.cause].outlook is Outlook.COMING or wait.cause == WaitCause.QUEUE_IN_USE:
         return False
-    if is_queued(outcome.judgment.turns):
+    is_preempting = any(is_nominated(pod) for pod in facts.pods if key_of(pod).name == wait.pod)
+    if is_preempting or is_queued(outcome.judgment.turns):
         return False
     if outcome.job is JobState.RUNNING and not wait.download:
         return False

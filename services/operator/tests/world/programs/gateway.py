@@ -198,9 +198,9 @@ class Gateway(Door):
 
     def accept(self) -> asyncio.Protocol:
         """Take the connection of a gateway that stops."""
-        return _ReadyPage(self._readyz)
+        return _ReadyPage(self.readyz)
 
-    def _readyz(self, service: str) -> dict[str, object]:
+    def readyz(self, service: str) -> dict[str, object]:
         with self._process.entered():
             return {} if self.is_older else status.prospect(self.services, service)
 
