@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import math
 
 import pytest
-from noctaya_operator.kinds import LLM_SERVICES
+from noctaya_operator.intent.grants import grants_anywhere, grants_of_pod
+from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_SERVICES
 from noctaya_operator.kube.resources import DEPLOYMENTS
 from test_bad_engines import replacements, serving, spoil, traffic
 from test_variant_stories import LAW, SQL, assert_answers, variants
@@ -143,3 +145,54 @@ async def test_a_removed_adapter_leaves_the_disk_and_returns_with_its_variant(
         await world.change(variants=before["variants"], runtime=before["runtime"], cache=undone)
         await world.settle(120)
         await assert_answers(world, sql=SQL, law=LAW)
+
+
+@simulated
+async def test_ordinary_changes_of_a_runtime_stop_no_engine() -> None:
+    async with World() as world:
+        await world.create(**AWAKE)
+        assert (await world.ask()).ok
+        (pod,) = world.replicas()
+        await world.change(runtime=TYPO)
+        await world.change_runtime(
+            accelerator={"nodeSelector": {"kubernetes.io/hostname": "gpu-1"}},
+            container={"image": "example.com/engine:2", "env": [{"name": "SSL_CERT_DIR", "value": "/ca"}]},
+            podTemplate={"spec": {"priorityClassName": "high", "securityContext": {"fsGroup": 7}}},
+        )
+        await world.settle(90)
+        assert (await world.ask()).pod is pod
+
+
+@pytest.mark.parametrize("field", ["containers", "env", "securityContext", "volumes"])
+def test_a_misspelt_field_of_a_pod_template_withdraws_nothing(field: str) -> None:
+    container = {"env": [{"name": "HF_TOKEN", "value": "abc"}], "securityContext": {"privileged": True}}
+    pod = {"containers": [container], "volumes": [{"name": "keys", "secret": {"secretName": "keys"}}]}
+    misspelt = json.loads(json.dumps(pod).replace(field, field[:-1]))
+    assert set(grants_of_pod(misspelt)) < set(grants_of_pod(pod)) <= set(grants_anywhere(misspelt))
+
+
+@simulated
+async def test_naming_another_runtime_does_not_keep_what_the_running_one_loses() -> None:
+    async with World() as world:
+        await world.change_runtime(container={"args": [*ARGS, TRUST]})
+        engine = world.server.all(INFERENCE_RUNTIMES)[0]
+        other = {name: engine[name] for name in ("apiVersion", "kind", "spec")}
+        world.server.put(other | {"metadata": {"name": "other"}})
+        await world.create(**AWAKE)
+        pod = (await world.ask()).pod
+        await world.change(runtime={"name": "other"}, cache={"strategy": "Tape"})
+        await world.settle(60)
+        assert (await world.ask()).pod is pod
+        await world.change_runtime(container={"args": ARGS})
+        await assert_stopped(world, TRUST)
+
+
+@simulated
+async def test_a_variant_with_a_wrong_name_keeps_its_files() -> None:
+    async with serving_adapters(updatePolicy="Replace") as world:
+        before = set(world.cache().adapters())
+        (variant,) = variants(sql=SQL)
+        await world.change(variants=[variant | {"name": "s q l"}])
+        await world.settle(2000)
+        assert before
+        assert set(world.cache().adapters()) == before

@@ -8,7 +8,8 @@ from contextlib import asynccontextmanager
 from itertools import pairwise
 from typing import Any
 
-from world import Answer, World, simulated
+from test_bad_engines import spoil, traffic
+from world import Answer, Defect, World, simulated
 from world.combinations import cases
 from world.machine import monotonic
 
@@ -129,3 +130,40 @@ async def test_no_pod_is_tried_that_would_download_the_weights_again(strategy: s
         pods = world.replicas(ever=True)
         await keep_asking(world, 5 * MINUTE)
         assert world.replicas(ever=True) == pods
+
+
+@simulated
+async def test_a_retry_that_loses_its_place_goes_back_to_zero() -> None:
+    cache = {"prewarm": True, "strategy": "SharedPVC", "storageClassName": "shared"}
+    async with failed(World(rentable=1), cache=cache) as world:
+        await world.settle(15 * MINUTE)
+        asking = world.state.spawn(keep_asking(world, 3 * MINUTE))
+        await world.until(lambda: "retrySince" in world.status()["repair"], 300)
+        await world.until(lambda: not world.replicas(), 100)
+        world.occupy("gpu-1")
+        assert {each.status for each in await asking} == {503}
+        assert not world.replicas()
+        await world.settle(15 * MINUTE)  # this autoscaler orders a node at once, which goes unused
+        assert world.replicas(ever=True)[-1].node is None
+        assert set(world.state.nodes) == {"gpu-1", "system"}
+        assert "retrySince" not in world.status()["repair"]
+
+
+@simulated
+async def test_a_refused_spec_ends_a_retry() -> None:
+    async with World() as world:
+        await world.create(cache={"prewarm": True})
+        pod = (await world.ask()).pod
+        await world.settle(20)
+        pod.node.reinstalls_driver = True
+        spoil(world, Defect.ANSWERS_500)
+        for _ in range(60):
+            await traffic(world, 10, every=10)
+            if "retrySince" in world.status().get("repair", {}):
+                break
+        assert "retrySince" in world.status()["repair"]
+        await world.change(runtime={"name": "engnie"})
+        end_fault(world)
+        await world.settle(20 * MINUTE)
+        assert "retrySince" not in world.status()["repair"]
+        assert not world.replicas()

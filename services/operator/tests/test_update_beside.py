@@ -24,7 +24,7 @@ OLD = "example.com/engine:1"
 NEW = "example.com/engine:2"
 READY = running(ready=True, started=True) | {"phase": "Running", "podIP": "10.0.0.5"}
 NO_NODE = {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]}
-TIME_SLICED = {"accelerator": {"resourceName": "nvidia.com/gpu.shared", "timeSliced": True}}
+TIME_SLICED = {"accelerator": {"resourceName": "nvidia.com/gpu.shared", "sharing": {"timeSliced": True}}}
 PREWARMED = {"prewarm": True, "replace": True}
 
 

@@ -45,7 +45,7 @@ async def reaches(world: World, state: str, within: float = 3600) -> None:
     ("accelerator", "edit", "state", "named"),
     [
         ({}, MISTYPED_RESOURCE, "RolledBack", "nvidia.com/gpus"),
-        ({"timeSliced": True}, MISTYPED_RESOURCE, "RolledBack", "nvidia.com/gpus"),
+        (TIME_SLICED, MISTYPED_RESOURCE, "RolledBack", "nvidia.com/gpus"),
         ({}, {"accelerator": {"nodeSelector": {"pool": "typo"}}}, "Failed", "selectors"),
         ({}, mounted(persistentVolumeClaim={"claimName": "typo"}), "RolledBack", "typo"),
         (
@@ -107,6 +107,20 @@ async def test_an_unlucky_update_of_a_model_that_never_sleeps_arrives(accelerato
         await reaches(world, "Verified", within=20 * MINUTE)
         await world.settle(MINUTE)
         assert (await world.ask()).image == NEW
+
+
+@pytest.mark.parametrize("accelerator", [{}, TIME_SLICED], ids=["full", "slices"])
+@simulated
+async def test_a_second_try_waits_until_the_replica_is_idle(accelerator):
+    async with served(scaling=ALWAYS_AWAKE, accelerator=accelerator) as world:
+        world.fail_starts()
+        await world.change_runtime(container={"image": NEW})
+        await reaches(world, "RolledBack")
+        serving = (await world.ask()).pod
+        await world.settle(10 * MINUTE)
+        for _ in range(10):
+            assert (await world.ask(seconds=MINUTE)).pod is serving
+        await reaches(world, "Verified", within=20 * MINUTE)
 
 
 @simulated

@@ -1782,6 +1782,10 @@ spec:
                     - message
                     - count
                     type: object
+                  retryHeldUntil:
+                    description: Until when the model stays at zero, because that Pod has found no room.
+                    format: date-time
+                    type: string
                   retrySince:
                     description: Since when a new Pod is being tried, although the repair has failed.
                     format: date-time

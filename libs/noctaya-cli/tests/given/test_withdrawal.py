@@ -169,8 +169,22 @@ TRUSTING = "  chat: {source: chat.gguf, args: [--media-path, /srv], env: {HF_TOK
         (TRUSTING.replace("--media-path, /srv", "") + MISTAKE, "--media-path"),
         (TRUSTING.replace("HF_TOKEN", "OTHER") + MISTAKE, "HF_TOKEN"),
         (PLAIN.replace("chat.gguf", "absent.gguf"), "--media-path"),
+        (TRUSTING.replace("args:", "arg:"), ""),
+        (PLAIN + "default: {args: [--media-path, /srv], env: {HF_TOKEN: abc}}\n", ""),
+        ("  chat:\n    source: chat.gguf\n  args: [--media-path, /srv]\n  env: {HF_TOKEN: abc}\n", ""),
+        (TRUSTING.replace("abc", "new") + MISTAKE, "HF_TOKEN"),
     ],
-    ids=["tuning", "absent source", "flag", "variable", "absent source without access"],
+    ids=[
+        "tuning",
+        "absent source",
+        "flag",
+        "variable",
+        "absent source without access",
+        "misspelt field",
+        "misspelt section",
+        "indented",
+        "other token",
+    ],
 )
 async def test_no_engine_keeps_access_that_an_edit_withdraws(host: Host, entry: str, setting: str) -> None:
     run = Followed(host, HOSTED + TRUSTING)

@@ -106,6 +106,10 @@ async def test_a_model_that_never_sleeps_gives_a_failed_edit_one_more_try() -> N
     async with served(minReplicas=1) as stage:
         assert await answers_after(stage, program(Build.ANSWERS_500))
         before = len(stage.computer.children)
+        await asyncio.sleep(14 * 60)
+        for _ in range(4):
+            await stage.answer("small", 45)
+        assert len(stage.computer.children) == before
         await asyncio.sleep(150 * 60)
         assert len(stage.computer.children) == before + 2
         assert (await stage.answer("small")).engine is not None

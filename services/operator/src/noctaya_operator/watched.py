@@ -17,6 +17,7 @@ from noctaya_operator.cluster.crashes import engine_started
 from noctaya_operator.cluster.symptoms import BackendState, unreported
 from noctaya_operator.kube.objects import (
     Object,
+    condition_holds,
     controlled_by,
     deleting,
     key_of,
@@ -26,6 +27,7 @@ from noctaya_operator.kube.objects import (
 )
 from noctaya_operator.kube.pods import active, address_of, finished, is_ready, overdue, stopping, template_of
 from noctaya_operator.object_names import ObjectNames, ObjectRef
+from noctaya_operator.plan.autoscaling import keda_fails
 from noctaya_operator.plan.copy_record import CopyRecord
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.revision import stamp_of
@@ -113,6 +115,12 @@ class Watched:
     def scaled_object(self) -> Object | None:
         """The ScaledObject."""
         return self.objects.get(self.names.scaled_object)
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a replica is ready, and KEDA finds demand or can't tell."""
+        may_be_asked = condition_holds(self.scaled_object, "Active") or keda_fails(self.scaled_object)
+        return may_be_asked and any(map(is_ready, self.backend_pods))
 
     @property
     def deployment(self) -> Object | None:

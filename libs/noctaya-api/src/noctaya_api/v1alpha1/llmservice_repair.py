@@ -77,6 +77,9 @@ class RepairStatus(KubeModel):
     retry_since: Timestamp | None = Field(
         default=None, description="Since when a new Pod is being tried, although the repair has failed."
     )
+    retry_held_until: Timestamp | None = Field(
+        default=None, description="Until when the model stays at zero, because that Pod has found no room."
+    )
     check_error: str | None = Field(default=None, description="Why the last check could not do its work.")
     owner: int | None = Field(
         default=None,

@@ -10,8 +10,12 @@ _GRANTING: Final = re.compile(
 )
 _GUARDING: Final = re.compile(r"API_KEY|NO_TRUST_REMOTE_CODE|ALLOWED_(MEDIA_DOMAINS|ORIGINS)|^SSL_")
 """Both patterns match the names of variables, and flags that are spelled like variables."""
-_ONLY_TUNING: Final = re.compile(r"ALLOW_(LONG_MAX_MODEL_LEN|OVERWRITE_LONGER_CONTEXT_LEN|AUTO_TRUNCATE)$")
-"""These lift an engine's check of the context length, and grant no access."""
+_ONLY_TUNING: Final = re.compile(
+    r"ALLOW_(LONG_MAX_MODEL_LEN|OVERWRITE_LONGER_CONTEXT_LEN|AUTO_TRUNCATE)$"
+    r"|ALLOW_TF32"
+    r"|(^|_)(BOS|EOS|PAD|UNK|STOP)_TOKEN$"
+)
+"""These are about the context length, arithmetic or the vocabulary, and grant no access."""
 _FLAG: Final = re.compile(r"--([\w-]+)((?:[=\s]+(?!--|-[a-z]{1,4}\b)\S+)*)")
 """A flag and its values, up to the next long or short flag. A key may begin with a dash."""
 

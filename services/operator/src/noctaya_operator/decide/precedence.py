@@ -23,7 +23,7 @@ from noctaya_core.scaling.keep_warm import warm_stay
 
 from noctaya_operator.cluster.crashes import failed_to_start
 from noctaya_operator.decide.orders import Orders
-from noctaya_operator.decide.repair.retry import awaits_old_pods, is_retrying
+from noctaya_operator.decide.repair.retry import awaits_old_pods, is_retry_held, is_retrying
 from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.kube.objects import (
     Object,
@@ -97,6 +97,8 @@ def _precedence(
         (turns.paused_at is not None, _hold_at(turns.paused_at)),
         # A repair has failed, and a new Pod is tried. The old one goes first, so that its place is free.
         (awaits_old_pods(orders.repair, facts), _hold_at(0)),
+        # Another workload has taken that place, and a Pod that waits would have a node rented.
+        (is_retry_held(orders.repair), _hold_at(0)),
         # Requests are refused during that try. Forcing it would look like a request, and lead to the next.
         (is_retrying(orders.repair), _Order(min_replicas=max(1, usual.min_replicas), force_activation=False)),
         # `Verify` tries a revision without a request. A minimum is no demand, so no cooldown follows.

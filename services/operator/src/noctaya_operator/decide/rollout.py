@@ -146,7 +146,7 @@ def _as_it_runs(backend: Rendered, facts: Facts, stamp: str) -> Rendered:
 
 
 def _stop_helps(facts: Facts, update: Update, verdict: StartVerdict | None) -> bool:
-    if update.spares_replicas:
+    if update.spares_replicas(is_busy=facts.is_busy):
         return False  # a revision that has failed doesn't get a working replica's place again
     match verdict:
         case Waiting():

@@ -28,7 +28,7 @@ from noctaya_core.update.access import (
 
 from noctaya_operator.plan.revision import CACHE_LAYOUT, CACHE_VOLUME_FIELDS, Inputs, inputs_of
 
-_GRANTING_FIELDS: Final = ("hostNetwork", "hostPID", "hostIPC", "shareProcessNamespace")
+GRANTING_FIELDS: Final = ("hostNetwork", "hostPID", "hostIPC", "shareProcessNamespace")
 _GUARDING_FIELDS: Final = (
     "securityContext",
     "serviceAccountName",
@@ -63,7 +63,7 @@ def way_back(
         raise NoWayBack(f"the InferenceRuntime {good.runtime_name} was deleted, or is not valid")
     newest = wanted.runtime or runtime.spec
     check_access(_access_of(good), _access_of(wanted.model_copy(update={"runtime": newest})))
-    check_access(placement_of(good.runtime), placement_of(runtime.spec))
+    check_access(_placement_of(good.runtime), _placement_of(runtime.spec))
     if wanted.runtime_name != good.runtime_name:
         # Naming another runtime must not preserve what an administrator has since taken from this one.
         check_access(_access_of(good), _access_of(good.model_copy(update={"runtime": runtime.spec})))
@@ -130,7 +130,7 @@ def _with_metadata(old: PodTemplate | None, new: PodTemplate | None) -> PodTempl
     return template or None
 
 
-def placement_of(runtime: InferenceRuntimeSpec) -> Iterator[Access]:
+def _placement_of(runtime: InferenceRuntimeSpec) -> Iterator[Access]:
     """Yield the settings that say where a runtime's engines may run."""
     for part in (runtime.accelerator.manifest(), (runtime.pod_template or {}).get("spec")):
         if not isinstance(part, dict):
@@ -167,7 +167,7 @@ def of_pod(template: PodTemplate | None) -> Iterator[Access]:
     pod = (template or {}).get("spec")
     if not isinstance(pod, dict):
         return
-    yield from (access_by(name, pod[name]) for name in _GRANTING_FIELDS if pod.get(name))
+    yield from (access_by(name, pod[name]) for name in GRANTING_FIELDS if pod.get(name))
     yield from (access_by(name, pod[name], guards=True) for name in _GUARDING_FIELDS if name in pod)
     yield from (access_by("imagePullSecrets", entry) for entry in _entries(pod, "imagePullSecrets"))
     harmless = []

@@ -230,5 +230,6 @@ def _may_retry(stored: UpdateStatus, plan: ServicePlan | None, watched: Watched)
     can_start_beside = can_overlap(plan, sound, nodes={}) and not stops_first
     # A try that is long overdue, as after an upgrade of the operator, would stop a replica unannounced.
     is_on_time = watched.age(stored.retry_at) < RETRY_PAUSE.total_seconds()
-    has_place = can_start_beside or (is_on_time and has_second_chance(stored, plan.scaling.min))
-    return any(map(is_ready, sound)) and has_place and not stored.retry_when_asleep
+    may_take_place = is_on_time and has_second_chance(stored, plan.scaling.min, is_busy=watched.is_busy)
+    has_room = can_start_beside and not stored.retry_when_asleep
+    return any(map(is_ready, sound)) and (has_room or may_take_place)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 from typing import Any, Final
 
 from noctaya_api import names
@@ -21,7 +22,8 @@ from noctaya_core.runtime_selection import RuntimeSelectionError, select_runtime
 from noctaya_core.update.access import Access, access_by, narrowed_access
 from pydantic import TypeAdapter, ValidationError
 
-from noctaya_operator.intent.access import of_container, of_pod, placement_of, with_files
+from noctaya_operator.intent.access import with_files
+from noctaya_operator.intent.grants import grants_anywhere, grants_of_container, grants_of_pod
 from noctaya_operator.kube.objects import Object, annotations_of, controlled_by, labels_of
 from noctaya_operator.plan.hashes import short_hash
 from noctaya_operator.plan.refused import ACCESS, FAMILY
@@ -57,7 +59,7 @@ def with_engine_record(rendered: Rendered, plan: ServicePlan) -> Rendered:
 def withdrawn_access(watched: Watched, runtimes: Sequence[InferenceRuntime]) -> str:
     """Name a setting by which the spec or its runtime takes access from the engine; empty for none.
 
-    A runtime that is missing takes nothing away. Naming one doesn't escape the changes of the former.
+    A runtime that is missing takes nothing away. Naming another doesn't escape the changes of the former.
     """
     deployment = watched.deployment
     if deployment is None or not controlled_by(deployment, watched.service):
@@ -68,10 +70,16 @@ def withdrawn_access(watched: Watched, runtimes: Sequence[InferenceRuntime]) -> 
         return ""
     spec = mapping(watched.service.get("spec"))
     former = (each for each in runtimes if each.name == labels_of(deployment).get(names.LABEL_RUNTIME))
-    runtime = _selected(spec, runtimes) or next(former, None)
-    of_runtime = _hashed(_of_runtime(runtime), spec) if runtime else record.get("runtime", [])
-    before = (access for part in record.values() for access in part)
-    return narrowed_access(before, [*_hashed(_of_service(spec), spec), *of_runtime])
+    before = [access for part in record.values() for access in part]
+    of_service = _hashed(chain(_of_service(spec), grants_anywhere(spec.get("podTemplate"))), spec)
+    of_runtimes = [
+        _hashed(chain(_of_runtime(runtime), grants_anywhere(runtime.spec.pod_template)), spec)
+        for runtime in filter(None, (_selected(spec, runtimes), *former))
+    ]
+    for of_runtime in of_runtimes or [record.get("runtime", [])]:
+        if setting := narrowed_access(before, [*of_service, *of_runtime]):
+            return setting
+    return ""
 
 
 def was_withdrawn(watched: Watched) -> bool:
@@ -97,23 +105,22 @@ def _of_service(spec: Mapping[str, Any]) -> Iterator[Access]:
         yield access_by("the cache's host path", None)
     if secret := mapping(mapping(spec.get("model")).get("source")).get("secretRef"):
         yield access_by("model.source.secretRef", mapping(secret).get("name"))
-    yield from of_container({"args": mapping(spec.get("runtime")).get("argsOverride")})
-    yield from of_pod(dict(mapping(spec.get("podTemplate"))))
-    yield from of_pod({"spec": {"imagePullSecrets": spec.get("imagePullSecrets")}})
+    yield from grants_of_container({"args": mapping(spec.get("runtime")).get("argsOverride")})
+    yield from grants_of_pod(mapping(mapping(spec.get("podTemplate")).get("spec")))
+    yield from grants_of_pod({"imagePullSecrets": spec.get("imagePullSecrets")})
 
 
 def _of_runtime(runtime: InferenceRuntime) -> Iterator[Access]:
     spec = runtime.spec
-    yield from of_container(spec.container.manifest())
-    yield from of_pod(spec.pod_template)
-    yield from placement_of(spec)
+    yield from grants_of_container(spec.container.manifest())
+    yield from grants_of_pod(mapping(mapping(spec.pod_template).get("spec")))
     yield from (access_by("allowedAdminPaths", path) for path in spec.allowed_admin_paths)
-    if spec.pod_security is not None:
-        yield access_by(
-            "podSecurity", spec.pod_security.model_dump(mode="json", exclude_defaults=True), guards=True
-        )
+    if not spec.restricted:
+        yield access_by("podSecurity", None)
 
 
 def _hashed(settings: Iterator[Access], spec: Mapping[str, Any]) -> list[Access]:
+    """Count none as a guard, so that a setting which is added stops no engine."""
     files = mapping(mapping(spec.get("runtime")).get("files"))
-    return sorted({each._replace(value=short_hash(each.value)) for each in with_files(settings, files)})
+    hashed = (Access(each.name, short_hash(each.value), guards=False) for each in with_files(settings, files))
+    return sorted(set(hashed))

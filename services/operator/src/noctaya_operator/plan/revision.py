@@ -184,11 +184,10 @@ class Update:
         has_failed = self.status.reason not in {None, StepReason.RUNTIME_RESOLUTION, *OF_THE_DOWNLOAD}
         return has_failed and self.runs_successor and self.good_plan is not None
 
-    @property
-    def spares_replicas(self) -> bool:
-        """Whether this try must not take a working replica's place, because the successor has failed."""
+    def spares_replicas(self, *, is_busy: bool) -> bool:
+        """Tell whether this try must not take a working replica's place, because the successor has failed."""
         minimum = self.wanted_plan.scaling.min if self.wanted_plan else 0
-        return self.is_retry and not has_second_chance(self.status, minimum)
+        return self.is_retry and not has_second_chance(self.status, minimum, is_busy=is_busy)
 
     @property
     def is_excused(self) -> bool:

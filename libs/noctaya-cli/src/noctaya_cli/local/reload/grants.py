@@ -4,7 +4,6 @@ The files have mistakes, so each value is read by itself. A value that is wrong 
 """
 
 import os
-import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -26,7 +25,12 @@ from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.local.reload.stated_access import StatedAccess, access_of_entries, access_of_manifests
+from noctaya_cli.local.reload.stated_access import (
+    StatedAccess,
+    access_of_entries,
+    access_of_manifests,
+    words_of,
+)
 from noctaya_cli.local.snapshot import Snapshot
 from noctaya_cli.manifests.shared_gateway import behind_gateways, served_by
 from noctaya_cli.models.file.fields import RemoteFields
@@ -98,18 +102,14 @@ def read_file_grants(path: Path) -> Grants:
         models=models,
         aliases=found,
         mentioned=mentioned,
-        words=_words(sections),
+        words=words_of(sections),
         keys=key_file,
         access=access_of_entries(
             {service: entries[name] for name, service in services_of(entries).items()},
-            sections.get("defaults"),
+            sections,
         ),
         is_whole=True,
     )
-
-
-def _words(document: object) -> frozenset[str]:
-    return frozenset(re.findall(r"[\w./-]+", str(document)))
 
 
 def _server_of_entry(path: Path, name: str, entry: object) -> tuple[str, str, Path | None] | None:
@@ -130,7 +130,7 @@ def read_manifest_grants(snapshot: Snapshot, options: RunOptions) -> Grants:
     for path in (each for each in snapshot.files if each != options.models_file):
         try:
             objects = list(_objects_in(path))
-            words |= _words(objects)
+            words |= words_of(objects)
             all_objects += objects
             services += (_service(each) for each in objects if each["kind"] == names.LLMSERVICE_KIND)
             gateways += (_gateway(each) for each in objects if each["kind"] == names.LLMGATEWAY_KIND)

@@ -1,22 +1,46 @@
 """The access that files give each engine, read so that a mistake elsewhere in them doesn't matter. Pure."""
 
+import json
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from noctaya_api import names
 from noctaya_core.manifests.readable import mapping
-from noctaya_core.update.access import Access, narrowed_access
+from noctaya_core.update.access import Access
 
 from noctaya_cli.local.reload.way_back import access_of_process
+
+
+@dataclass(frozen=True, slots=True)
+class _Stated:
+    """What one part of the files says."""
+
+    access: frozenset[Access] = frozenset()
+    words: frozenset[str] = frozenset()
+    """All its names and values, also those in a misspelt field."""
+
+    def joined(self, others: Iterable["_Stated"]) -> "_Stated":
+        parts = [self, *others]
+        return _Stated(
+            frozenset(each for part in parts for each in part.access),
+            frozenset(each for part in parts for each in part.words),
+        )
+
+    def lost_since(self, before: "_Stated") -> str:
+        """Name a setting whose words have left; empty for none."""
+        gone = before.words - self.words
+        missing = before.access - self.access
+        return min((each.name for each in missing if gone & _words_of_setting(each)), default="")
 
 
 @dataclass(frozen=True, slots=True)
 class StatedAccess:
     """What the models file, or the manifests, say about the arguments and variables of engines."""
 
-    models: Mapping[str, frozenset[Access]] = field(default_factory=dict)
-    runtimes: Mapping[str, frozenset[Access]] = field(default_factory=dict)
+    models: Mapping[str, _Stated] = field(default_factory=dict)
+    runtimes: Mapping[str, _Stated] = field(default_factory=dict)
     runs_on: Mapping[str, list[str]] = field(default_factory=dict)
     """The runtimes of the files that each model may select."""
 
@@ -26,32 +50,55 @@ class StatedAccess:
             return ""
         former = before.runs_on.get(model, [])
         runtimes = {**before.runtimes, **self.runtimes}
-        old = before.models[model].union(*(before.runtimes[name] for name in former))
-        new = self.models[model].union(*(runtimes[name] for name in self.runs_on.get(model) or former))
-        return narrowed_access(old, new)
+        old = before.models[model].joined(before.runtimes[name] for name in former)
+        # A field that is indented wrongly looks like a new model.
+        added = (_Stated(words=each.words) for name, each in self.models.items() if name not in before.models)
+        own = self.models[model].joined(added)
+        choices = (self.runs_on.get(model) or former, former)
+        lost = (own.joined(runtimes[name] for name in choice).lost_since(old) for choice in choices)
+        return next(filter(None, lost), "")
 
 
-def access_of_entries(entries: Mapping[str, object], defaults: object) -> StatedAccess:
-    """Read the entries of a models file, by the names of their services."""
-    shared = _of_container(mapping(defaults))
-    return StatedAccess({name: shared | _of_container(mapping(entry)) for name, entry in entries.items()})
+def words_of(document: object) -> frozenset[str]:
+    """Collect all names and values."""
+    if isinstance(document, Mapping):
+        return words_of([*document, *document.values()])
+    if isinstance(document, list):
+        return frozenset(word for each in document for word in words_of(each))
+    return frozenset(re.findall(r"[\w./-]+", str(document)))
+
+
+def access_of_entries(entries: Mapping[str, object], sections: Mapping[str, object]) -> StatedAccess:
+    """Read the entries of a models file, by the names of their services. `sections` are those of the file."""
+    others = [section for name, section in sections.items() if name != "models"]
+    shared = _stated(mapping(sections.get("defaults")), others)
+    return StatedAccess(
+        {name: shared.joined([_stated(mapping(entry), entry)]) for name, entry in entries.items()}
+    )
 
 
 def access_of_manifests(objects: Iterable[Mapping[str, Any]]) -> StatedAccess:
     """Read LLMServices and InferenceRuntimes."""
-    specs: dict[str, dict[str, Mapping[str, Any]]] = {}
+    models, engines = dict[str, _Stated](), dict[str, _Stated]()
+    wanted, runtimes = dict[str, Mapping[str, Any]](), dict[str, Mapping[str, Any]]()
     for each in objects:
-        name = str(mapping(each.get("metadata")).get("name"))
-        specs.setdefault(each["kind"], {})[name] = mapping(each.get("spec"))
-    runtimes = specs.get(names.INFERENCE_RUNTIME_KIND, {})
-    wanted = {
-        name: mapping(spec.get("runtime")) for name, spec in specs.get(names.LLMSERVICE_KIND, {}).items()
-    }
-    return StatedAccess(
-        models={name: _of_container({"args": ref.get("argsOverride")}) for name, ref in wanted.items()},
-        runtimes={name: _of_container(mapping(spec.get("container"))) for name, spec in runtimes.items()},
-        runs_on={name: _selectable(ref, runtimes) for name, ref in wanted.items()},
-    )
+        name, spec = str(mapping(each.get("metadata")).get("name")), mapping(each.get("spec"))
+        if each["kind"] == names.LLMSERVICE_KIND:
+            wanted[name] = mapping(spec.get("runtime"))
+            models[name] = _stated({"args": wanted[name].get("argsOverride")}, each)
+        elif each["kind"] == names.INFERENCE_RUNTIME_KIND:
+            runtimes[name] = spec
+            engines[name] = _stated(mapping(spec.get("container")), each)
+    return StatedAccess(models, engines, {name: _selectable(ref, runtimes) for name, ref in wanted.items()})
+
+
+def _stated(container: Mapping[str, Any], whole: object) -> _Stated:
+    return _Stated(_of_container(container), words_of(whole))
+
+
+def _words_of_setting(setting: Access) -> frozenset[str]:
+    """The last word of its title is the flag or the variable."""
+    return words_of([setting.name.split()[-1], json.loads(setting.value) or ""])
 
 
 def _selectable(ref: Mapping[str, Any], runtimes: Mapping[str, Mapping[str, Any]]) -> list[str]:

@@ -180,7 +180,9 @@ class Update:
             return True
         if self._status is None or not service.replicas.ready:
             return False
-        return has_second_chance(self._status, self._wanted.scaling.minimum)
+        stats = service.stats
+        is_busy = stats is None or bool(stats.demand or stats.pending)
+        return has_second_chance(self._status, self._wanted.scaling.minimum, is_busy=is_busy)
 
     def _first_status(self, now: datetime) -> UpdateStatus | None:
         if self._good is None:

@@ -6,7 +6,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from noctaya_api.conditions import StepReason
+from noctaya_api.v1alpha1.llmservice_variants import Variant, Variants
 from noctaya_core.manifests.readable import mapping
+from pydantic import TypeAdapter, ValidationError
 
 from noctaya_operator.decide.adapters.folders import deletion_time, without_unused
 from noctaya_operator.decide.writes import Verb, Write, apply_if_drifted, owned
@@ -22,6 +24,7 @@ from noctaya_operator.render.common_metadata import with_common_metadata
 from noctaya_operator.render.order import Rendered
 
 _STEP = StepReason.APPLY_ADAPTERS
+_VARIANTS = TypeAdapter[list[Variant]](Variants)
 
 
 def remove_adapters(facts: FrontendFacts) -> tuple[Sequence[Write], float | None]:
@@ -33,12 +36,13 @@ def remove_adapters(facts: FrontendFacts) -> tuple[Sequence[Write], float | None
     record = stored_record(stored)
     template = template_of(facts.deployment)
     launch = record.launches.get(launch_id(template))
-    if launch is None or deleting(stored) or not controlled_by(stored, facts.service):
+    wanted = _variant_names(facts)
+    if wanted is None or launch is None or deleting(stored) or not controlled_by(stored, facts.service):
         return (), None
 
     before = record.bases[launch.base]
     launches = [each for each in record.launches.values() if each.base == launch.base]
-    base = without_unused(before, _variant_names(facts), launches, facts.now)
+    base = without_unused(before, wanted, launches, facts.now)
     if base != before:
         bases = record.bases | {launch.base: replace(base, settled="")}
         return list(_record_writes(replace(record, bases=bases), facts)), None
@@ -61,10 +65,13 @@ def remove_adapters(facts: FrontendFacts) -> tuple[Sequence[Write], float | None
     return [Write(Verb.CREATE, ref, _STEP, new, optional=True)], None
 
 
-def _variant_names(facts: FrontendFacts) -> set[str]:
-    """A variant that has a mistake is not removed."""
-    given = mapping(facts.service.get("spec")).get("variants")
-    return {str(mapping(entry).get("name")) for entry in given} if isinstance(given, list) else set()
+def _variant_names(facts: FrontendFacts) -> set[str] | None:
+    """Return None if a variant has a mistake, since that may be in its name."""
+    given = mapping(facts.service.get("spec")).get("variants") or []
+    try:
+        return {variant.name for variant in _VARIANTS.validate_python(given)}
+    except ValidationError:
+        return None
 
 
 def _record_writes(record: AdapterRecord, facts: FrontendFacts) -> Iterator[Write]:

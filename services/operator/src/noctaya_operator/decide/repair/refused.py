@@ -8,6 +8,7 @@ from noctaya_core.replacement import pause_left, replacements_in_a_row
 
 from noctaya_operator.decide.repair import words
 from noctaya_operator.decide.repair.broken import came_after, next_broken, record_of
+from noctaya_operator.decide.repair.retry import is_retrying, without_retry
 from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.intent.repair import stored_repair
 from noctaya_operator.judge.judgment import Judgment
@@ -20,6 +21,8 @@ def next_replacement(facts: FrontendFacts, judgment: Judgment) -> RepairStatus |
     if not controlled_by(facts.objects.get(facts.names.backend_service, {}), facts.service):
         return None  # a step that can't be recorded could be repeated for ever
     before = stored_repair(facts)
+    if before is not None and is_retrying(before):
+        return without_retry(before)  # nothing would follow it to its end
     replica = next_broken(judgment, before)
     if replica is None:
         return _followed(before, facts)

@@ -7,7 +7,7 @@ asked for a second place. `precedence.py` gives these orders to KEDA.
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
 from noctaya_api.keep import time_text
@@ -16,7 +16,7 @@ from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus
 from noctaya_operator.facts.facts import Facts, FrontendFacts
 from noctaya_operator.judge.diagnosis import Suspect, blame_among
 from noctaya_operator.judge.judgment import Judgment
-from noctaya_operator.kube.objects import Object, created_at
+from noctaya_operator.kube.objects import Object, condition_of, created_at
 from noctaya_operator.plan.autoscaling import last_active, paused_by_user
 from noctaya_operator.plan.service import ServicePlan
 
@@ -29,12 +29,27 @@ STOP_WITHIN: Final = 60.0
 
 def with_retry(repair: RepairStatus, facts: Facts, judgment: Judgment) -> RepairStatus:
     """Begin a retry that is due, or end the one that has had its try."""
+    if repair.retry_held_until is not None:
+        is_over = facts.can_roll_back or facts.age(repair.retry_held_until) >= 0
+        return without_retry(repair) if is_over else repair
     if repair.retry_since is not None:
-        is_over = _is_over(repair.retry_since, facts, judgment)
-        return repair.model_copy(update={"retry_since": None}) if is_over else repair
+        if _has_lost_place(repair.retry_since, facts):
+            until = facts.now + timedelta(seconds=LONGEST_PAUSE)
+            return repair.model_copy(update={"retry_held_until": time_text(until)})
+        return without_retry(repair) if _is_over(repair.retry_since, facts, judgment) else repair
     if _pause_left(repair, facts, judgment) == 0 and _is_asked(repair, facts):
         return repair.model_copy(update={"retry_since": time_text(facts.now)})
     return repair
+
+
+def without_retry(repair: RepairStatus) -> RepairStatus:
+    """End the retry, if there is one."""
+    return repair.model_copy(update={"retry_since": None, "retry_held_until": None})
+
+
+def is_retry_held(repair: RepairStatus | None) -> bool:
+    """Tell whether a retry has given its Pod up for lack of room."""
+    return repair is not None and repair.retry_held_until is not None
 
 
 def is_retrying(repair: RepairStatus | None) -> bool:
@@ -55,6 +70,8 @@ def retry_recheck(repair: RepairStatus | None, facts: Facts, judgment: Judgment)
         return None
     if repair.retry_since is None:
         return _pause_left(repair, facts, judgment) or None
+    if repair.retry_held_until is not None:
+        return -facts.age(repair.retry_held_until)
     limit = STOP_WITHIN if awaits_old_pods(repair, facts) else _time_limit(facts)
     return limit - facts.age(repair.retry_since)
 
@@ -97,6 +114,11 @@ def _is_asked(repair: RepairStatus, facts: Facts) -> bool:
 def _last_try(repair: RepairStatus, facts: Facts) -> datetime:
     created = (created_at(pod, facts.now) for pod in facts.backend_pods)
     return max([datetime.fromisoformat(repair.since), *created])
+
+
+def _has_lost_place(since: str, facts: Facts) -> bool:
+    new = (pod for pod in facts.backend_pods if not _is_older(pod, since, facts))
+    return any(condition_of(pod, "PodScheduled").get("reason") == "Unschedulable" for pod in new)
 
 
 def _is_over(since: str, facts: Facts, judgment: Judgment) -> bool:

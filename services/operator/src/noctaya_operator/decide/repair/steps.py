@@ -21,7 +21,7 @@ from noctaya_core.replacement import replacements_in_a_row
 
 from noctaya_operator.decide.repair import check, words
 from noctaya_operator.decide.repair.broken import next_broken, record_of, step_for
-from noctaya_operator.decide.repair.retry import with_retry
+from noctaya_operator.decide.repair.retry import with_retry, without_retry
 from noctaya_operator.decide.weights import is_cache_lost
 from noctaya_operator.defaults import MAX_INT32
 from noctaya_operator.facts.facts import Facts
@@ -343,7 +343,7 @@ def _repaired(repair: RepairStatus, facts: Facts) -> RepairStatus:
 
 def _enter(state: RepairState, repair: RepairStatus, message: str, facts: Facts) -> RepairStatus:
     changes = {"state": state, "message": message, "since": time_text(facts.now)}
-    return repair.model_copy(update=changes | {"obstacle": None, "retry_since": None})
+    return without_retry(repair).model_copy(update=changes | {"obstacle": None})
 
 
 def _weights(facts: Facts) -> str:

@@ -122,7 +122,11 @@ def _seen_of_try(facts: Facts, update: Update, outcome: Outcome) -> Seen:
     if isinstance(outcome.verdict, Waiting):
         if not starting:
             return Seen()
-        if update.spares_replicas and outcome.backend.serving and not is_node_coming(facts.pod_wait):
+        if (
+            update.spares_replicas(is_busy=facts.is_busy)
+            and outcome.backend.serving
+            and not is_node_coming(facts.pod_wait)
+        ):
             return Seen(starting=True, failure=outcome.verdict.cause, lacks_room_beside=True)
     is_placed = bool(node_of(facts.stamped_pods(outcome.judgment.stamp)))
     has_stopped_replica = facts.plan.scaling.min > 0 and not outcome.backend.serving
