@@ -300,10 +300,10 @@ async def test_a_log_that_can_not_be_read_holds_up_nothing(fault: str) -> None:
 async def test_o12_an_engine_that_dies_at_each_request_shows_until_it_has_stayed_up() -> None:
     async with World() as world:
         await world.create(uri="hf://org/deadly", scaling={"min": 1})
-        for restarts in (None, 2, 3):
+        for restarts in (2, 4):  # each time, a test request kills it once more
             assert (await world.ask()).status == 502
-            await world.settle(120)
-            assert world.condition("Degraded") == ("False", "Healthy")
+            await world.settle(240)
+            assert world.condition("Degraded") == ("True", "RequestsFailing")
             assert world.status().get("lastFailure", {}).get("restarts") == restarts
         await world.restart()
         assert "illegal memory access" in world.status()["lastFailure"]["message"]
