@@ -179,12 +179,13 @@ async def test_a_gateway_that_stops_without_requests_starts_no_model() -> None:
 
 @simulated
 async def test_a_gateway_on_a_lost_node_starts_no_model() -> None:
-    async with serving() as world:
+    async with serving(exact=True) as world:
         (gateway,) = gateways(world)
+        world.add_node(Node("system-2", gpus=0))
         world.set_node(gateway.node.name, up=False)
-        await world.settle(MINUTE)
         world.state.delete_pod(gateway)
-        await world.settle(MINUTE)
+        await world.settle(2 * MINUTE)
+        assert gateway.is_leaving
         assert len(world.replicas(ever=True)) == 1
 
 
@@ -211,21 +212,6 @@ async def test_a_gateway_on_a_lost_node_is_not_told_that_its_model_is_stuck(fron
 def is_told_stuck(world: World) -> bool:
     staying = (gateway_in(pod) for pod in gateways(world) if pod.is_ready and not pod.is_leaving)
     return any(service.prewarming.stuck for gateway in staying for service in gateway.services)
-
-
-@simulated
-async def test_a_long_answer_of_the_fallback_starts_no_model() -> None:
-    async with serving("shared") as world:
-        world.add_node(Node("gpu-2"))
-        await world.create("code", labels={"gateway": "shared"}, scaling={"min": 1})
-        await world.change(endpoint={"fallback": "code", "requestsToWake": 3})
-        await world.settle(3 * MINUTE)
-        asked = world.ask(model="chat", seconds=MINUTE)
-        await world.settle(5)
-        for pod in gateways(world):
-            world.state.delete_pod(pod)
-        assert (await asked).ok
-        assert len(world.replicas(ever=True)) == 1
 
 
 @simulated

@@ -49,8 +49,8 @@ WATCHED_POLLING_SECONDS: Final = 1
 """The polling interval while a turn or a trial depends on KEDA to find a service idle."""
 UNREADY_GRACE: Final = 15.0
 """Seconds in which a new or restarted engine must be ready to stay warm. KEDA may report demand late."""
-IDLE_GATEWAY_ENDS: Final = 30.0
-"""Seconds after its deletion by which a gateway without requests has ended, even on a busy node."""
+IDLE_GATEWAY_ENDS: Final = 60.0
+"""Seconds after its deletion by which a gateway without requests has ended, or its node counts as lost."""
 
 
 class _Order(TypedDict, total=False):
