@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from noctaya_api import names
 from noctaya_cli.local.options import RunOptions
-from noctaya_cli.local.reload.stated_access import StatedAccess, access_of_manifests
+from noctaya_cli.local.reload.stated_access import StatedAccess, access_of_entries, access_of_manifests
 from noctaya_cli.models.on_disk.model_files import as_known
 
 from ..running import manifests_of
@@ -215,3 +215,18 @@ def test_a_manifests_runtime_withdraws_access(runtime: str, args: list[str], set
         return access_of_manifests([service, engine])
 
     assert stated(runtime, args).withdrawn_since(stated("r", ["--trust-remote-code"]), "chat") == setting
+
+
+ENTRY = {"args": ["--trust-remote-code"], "env": {"HF_TRUST_REMOTE_CODE": "1"}, "minReplicas": 1}
+
+
+@pytest.mark.parametrize(
+    ("entries", "lost"),
+    [
+        ({"chat": ENTRY | {"args": []}, "new": ENTRY}, "--trust-remote-code"),
+        ({"chat": ENTRY | {"env": {"HF_TRUST_REMOTE_CODE": "0"}}}, "HF_TRUST_REMOTE_CODE"),
+    ],
+)
+def test_access_is_withdrawn_although_its_words_remain_elsewhere(entries: dict, lost: str) -> None:
+    before = access_of_entries({"chat": ENTRY}, {})
+    assert lost in access_of_entries(entries, {}).withdrawn_since(before, "chat")

@@ -189,8 +189,9 @@ def test_a_new_engine_at_a_closed_address_does_not_inherit_the_verdict():
     assert trial.after(1, status=400) == "cleared"
 
 
-@pytest.mark.parametrize("dies_again", [True, False])
-def test_an_engine_that_has_died_before_its_first_answer_is_probed_once_when_it_is_back(dies_again):
+@pytest.mark.parametrize("status", [None, 200, 401])
+def test_an_engine_that_has_died_before_its_first_answer_is_probed_once_when_it_is_back(status):
+    dies_again = status is None
     trial = Trial()
     rules = trial.rules
     rules.has_control_plane = True
@@ -199,7 +200,7 @@ def test_an_engine_that_has_died_before_its_first_answer_is_probed_once_when_it_
     rules.note_ready("a", trial.now)
     assert not rules.failing(trial.now)
 
-    trial.after(1, status=None if dies_again else 200)
+    trial.after(1, status=status)
     rules.forget("a")
     rules.note_ready("a", trial.now)
     trial.after(20)

@@ -25,7 +25,16 @@ from noctaya_operator.kube.objects import (
     metadata_of,
     time_of,
 )
-from noctaya_operator.kube.pods import active, address_of, finished, is_ready, overdue, stopping, template_of
+from noctaya_operator.kube.pods import (
+    active,
+    address_of,
+    finished,
+    is_evicted_from_lost_node,
+    is_ready,
+    overdue,
+    stopping,
+    template_of,
+)
 from noctaya_operator.object_names import ObjectNames, ObjectRef
 from noctaya_operator.plan.autoscaling import keda_fails
 from noctaya_operator.plan.copy_record import CopyRecord
@@ -216,7 +225,8 @@ def engines(pods: Sequence[Object]) -> list[Object]:
 
 def still_stopping(pods: Sequence[Object], now: datetime) -> list[Object]:
     """Select the terminating Pods, except those that stay so because their node is lost."""
-    return [pod for pod in pods if stopping(pod) and not unreported(pod) and not overdue(pod, now)]
+    ending = (pod for pod in pods if stopping(pod) and not overdue(pod, now))
+    return [pod for pod in ending if not (unreported(pod) or is_evicted_from_lost_node(pod))]
 
 
 def pods_of(job: Object | None, pods: Sequence[Object]) -> list[Object]:

@@ -326,6 +326,7 @@ class Suspicions(Generic[Replica]):
         if status is None:  # the health check deals with an engine that has died
             return
         if not (is_error(status) or status == BACKEND_FAILED):
+            self._death = None
             self._clear(replica)
         elif not attempt.is_disturbed or case.tries >= TRIES_BESIDE:
             case.fail(Symptom.ERRORS, status)

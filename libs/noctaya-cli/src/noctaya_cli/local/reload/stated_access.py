@@ -4,13 +4,16 @@ import json
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_core.manifests.readable import mapping
 from noctaya_core.update.access import Access
 
 from noctaya_cli.local.reload.way_back import access_of_process
+
+_FIELDS: Final = frozenset({"args", "command", "env"})
+"""Those of a models file's entry that may grant access."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,10 +32,12 @@ class _Stated:
         )
 
     def lost_since(self, before: "_Stated") -> str:
-        """Name a setting whose words have left; empty for none."""
+        """Name a setting that has another value now, or whose words have left; empty for none."""
         gone = before.words - self.words
         missing = before.access - self.access
-        return min((each.name for each in missing if gone & _words_of_setting(each)), default="")
+        changed = {each.name for each in self.access - before.access}
+        lost = (each for each in missing if each.name in changed or gone & _words_of_setting(each))
+        return min((each.name for each in lost), default="")
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +57,8 @@ class StatedAccess:
         runtimes = {**before.runtimes, **self.runtimes}
         old = before.models[model].joined(before.runtimes[name] for name in former)
         # A field that is indented wrongly looks like a new model.
-        added = (_Stated(words=each.words) for name, each in self.models.items() if name not in before.models)
+        misplaced = _FIELDS.intersection(self.models).difference(before.models)
+        added = (_Stated(words=self.models[name].words) for name in misplaced)
         own = self.models[model].joined(added)
         choices = (self.runs_on.get(model) or former, former)
         lost = (own.joined(runtimes[name] for name in choice).lost_since(old) for choice in choices)
