@@ -126,9 +126,12 @@ def _after_try(status: UpdateStatus, seen: Seen, *, can_go_back: bool, now: date
     return _enter(status, state, now, blocked_since=blocked_since)
 
 
-def has_second_chance(status: UpdateStatus, min_replicas: int, *, is_busy: bool) -> bool:
-    """Tell whether a failed update may stop an idle replica once more, since no sleep will make room."""
-    return min_replicas > 0 and not is_busy and (status.failed_tries or 0) <= 1
+def has_second_chance(status: UpdateStatus, min_replicas: int, *, is_busy: bool, is_probed: bool) -> bool:
+    """Tell whether a failed update may stop an idle replica once more, since no sleep will make room.
+
+    A try without a probe would be accepted when its replica is ready, even if that answers nobody.
+    """
+    return min_replicas > 0 and is_probed and not is_busy and (status.failed_tries or 0) <= 1
 
 
 def next_look(status: UpdateStatus, now: datetime) -> float | None:

@@ -74,7 +74,7 @@ def choose(
         attempt=attempt_of(service, is_refused=wanted_plan is None),
         limitation=limitation_of(wanted_plan) if wanted_plan else "",
         refusal=Failure(planned.reason, planned.message) if isinstance(planned, PlanError) else None,
-        may_retry=stored is not None and _may_retry(stored, wanted_plan, watched),
+        may_retry=stored is not None and _may_retry(stored, good, wanted_plan, watched),
     )
     if stored is not None and good is None:
         if stored.last_good is not None:
@@ -216,7 +216,7 @@ def _selected(service: LLMService, runtimes: Sequence[InferenceRuntime]) -> Infe
         return None
 
 
-def _may_retry(stored: UpdateStatus, plan: ServicePlan | None, watched: Watched) -> bool:
+def _may_retry(stored: UpdateStatus, good: Record | None, plan: ServicePlan | None, watched: Watched) -> bool:
     """Tell whether another try would leave the replicas alone, or may take the place of one that serves."""
     if stored.retry_at is None or plan is None:
         return False
@@ -230,6 +230,8 @@ def _may_retry(stored: UpdateStatus, plan: ServicePlan | None, watched: Watched)
     can_start_beside = can_overlap(plan, sound, nodes={}) and not stops_first
     # A try that is long overdue, as after an upgrade of the operator, would stop a replica unannounced.
     is_on_time = watched.age(stored.retry_at) < RETRY_PAUSE.total_seconds()
-    may_take_place = is_on_time and has_second_chance(stored, plan.scaling.min, is_busy=watched.is_busy)
+    is_probed = good is None or good.excuses != stored.revision
+    has_chance = has_second_chance(stored, plan.scaling.min, is_busy=watched.is_busy, is_probed=is_probed)
+    may_take_place = is_on_time and has_chance
     has_room = can_start_beside and not stored.retry_when_asleep
     return any(map(is_ready, sound)) and (has_room or may_take_place)

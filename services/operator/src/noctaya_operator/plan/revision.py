@@ -187,7 +187,8 @@ class Update:
     def spares_replicas(self, *, is_busy: bool) -> bool:
         """Tell whether this try must not take a working replica's place, because the successor has failed."""
         minimum = self.wanted_plan.scaling.min if self.wanted_plan else 0
-        return self.is_retry and not has_second_chance(self.status, minimum, is_busy=is_busy)
+        has_chance = has_second_chance(self.status, minimum, is_busy=is_busy, is_probed=not self.is_excused)
+        return self.is_retry and not has_chance
 
     @property
     def is_excused(self) -> bool:

@@ -182,7 +182,8 @@ class Update:
             return False
         stats = service.stats
         is_busy = stats is None or bool(stats.demand or stats.pending)
-        return has_second_chance(self._status, self._wanted.scaling.minimum, is_busy=is_busy)
+        minimum = self._wanted.scaling.minimum
+        return has_second_chance(self._status, minimum, is_busy=is_busy, is_probed=not self._excuse)
 
     def _first_status(self, now: datetime) -> UpdateStatus | None:
         if self._good is None:
