@@ -216,6 +216,30 @@ async def test_replicas_that_go_bad_together_are_replaced_without_a_pause() -> N
 # Faults that return
 
 
+@simulated
+async def test_only_an_answer_shows_that_a_replacement_has_helped() -> None:
+    async with serving(scaling={"min": 1}) as world:
+        node = spoil(world, Defect.ANSWERS_500).node
+        node.defect = Defect.ANSWERS_500
+        await traffic(world, 15)
+        await world.settle(120)
+        assert world.status()["repair"]["state"] == "Starting"
+        assert world.condition("Degraded")[0] == "False"
+
+        assert not (await world.ask()).ok
+        node.defect = None
+        spoil(world, Defect.ANSWERS_500)
+        await world.settle(180)
+        assert len(replacements(world)) == 2
+        assert world.condition("Degraded") == ("True", "RequestsFailing")
+        assert world.message("Degraded").endswith("its successor has not answered yet")
+
+        assert (await world.ask()).ok
+        await world.settle(30)
+        assert world.status()["repair"]["state"] == "Repaired"
+        assert world.condition("Degraded")[0] == "False"
+
+
 @pytest.mark.slow
 @simulated
 async def test_a_fault_in_each_pod_gets_the_further_steps_and_growing_pauses() -> None:

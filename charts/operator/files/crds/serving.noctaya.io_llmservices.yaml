@@ -1799,7 +1799,8 @@ spec:
                     type: string
                   state:
                     description: Repairing while a Job works, Starting until a start shows the result,
-                      and then Repaired or Failed. Superseded after an edit.
+                      and then Repaired or Failed. The successor of a replaced engine must answer too.
+                      Superseded after an edit.
                     enum:
                     - Repairing
                     - Starting

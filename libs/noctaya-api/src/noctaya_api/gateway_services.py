@@ -264,7 +264,7 @@ class ListedService(_Document):
     client_paths: dict[str, tuple[str, ...]] = Field(
         default_factory=dict,
         exclude_if=lambda value: not value,
-        description="by host and port: the probe's paths at which a ready replica has answered clients",
+        description="the ready replicas that have answered clients, each with the probe's paths they used",
     )
     silent_seconds: NonNegativeInt = Field(
         default=0,

@@ -48,7 +48,7 @@ class RepairStatus(KubeModel):
 
     state: RepairState = Field(
         description="Repairing while a Job works, Starting until a start shows the result, and then Repaired "
-        "or Failed. Superseded after an edit."
+        "or Failed. The successor of a replaced engine must answer too. Superseded after an edit."
     )
     steps: list[RepairStep] = Field(
         description="What was tried, in order.",

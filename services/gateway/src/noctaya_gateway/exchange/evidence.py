@@ -51,8 +51,9 @@ def note_end(balancer: Balancer, address: Address, transaction: Transaction, lin
             return
     _note_variant(transaction)
     balancer.answered_target = target
+    paths = balancer.client_paths[address]  # even an empty entry tells that the replica has answered
     if path := probe_path_of(target):
-        balancer.client_paths[address].add(path)
+        paths.add(path)
     balancer.note_output(address, work.client_id, work.checksum)
     if balancer.on_answer is not None:
         balancer.on_answer(address)

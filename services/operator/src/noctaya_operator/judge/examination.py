@@ -9,6 +9,7 @@ from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus
 from noctaya_api.v1alpha1.llmservice_status import StandbyState, StandbyStatus
 from noctaya_core.examination import Case, Standing, examine, symptoms_that_count
 from noctaya_core.replacement import FAILED_BY_COMPARISON, cause_of, reason_of
@@ -67,6 +68,20 @@ def broken_replicas(facts: FrontendFacts, cases: Sequence[Case]) -> list[BrokenR
 def only_errors(pod: Object, reports: Sequence[ListedService]) -> bool:
     """Tell whether a gateway gets nothing but server errors from a Pod."""
     return any(is_at(pod, replica.address) for report in reports for replica in report.failing)
+
+
+def awaits_answer(repair: RepairStatus, facts: FrontendFacts) -> bool:
+    """Tell whether no engine has answered after a replacement. The broken one had started well too."""
+    if repair.replaced is None or repair.state is not RepairState.STARTING:
+        return False
+    pods = [pod for pod in facts.backend_pods if key_of(pod).name != repair.replaced.pod]
+    for report in facts.gateway_health or ():
+        if not report.can_examine:
+            return False  # an older gateway doesn't tell
+        answered = (*report.answered_probe, *report.client_paths)
+        if any(is_at(pod, address) for pod in pods for address in answered):
+            return False
+    return True
 
 
 def remedy(facts: FrontendFacts) -> str:

@@ -11,14 +11,21 @@ from noctaya_api.conditions import ObservationReason, Phase
 from noctaya_api.gateway_services import SILENT_AFTER, ListedService, UnresponsiveReplica
 from noctaya_api.v1alpha1.base import Condition
 from noctaya_core.examination import Case, Standing
-from noctaya_core.replacement import UNANSWERED, UNANSWERED_AFTER, describe_case, reason_of
+from noctaya_core.replacement import (
+    UNANSWERED,
+    UNANSWERED_AFTER,
+    describe_case,
+    reason_of,
+    replacements_in_a_row,
+)
 
 from noctaya_operator.cluster.conditions import failure_of
 from noctaya_operator.cluster.crashes import is_loaded
 from noctaya_operator.cluster.symptoms import BackendState, Finding, finding
 from noctaya_operator.facts.facts import NO_CONNECTION, Facts
 from noctaya_operator.facts.suspects import is_at
-from noctaya_operator.judge.examination import only_errors, remedy
+from noctaya_operator.intent.repair import stored_repair
+from noctaya_operator.judge.examination import awaits_answer, only_errors, remedy
 from noctaya_operator.judge.lost_node import LostNode
 from noctaya_operator.kube.objects import Object, condition_of, key_of
 from noctaya_operator.kube.pods import container_status, ip_of, is_ready, node_of, state_of
@@ -82,6 +89,8 @@ def diagnose_outage(
     if of_probes := list(_of_cases(facts, examined)):
         # A probe says more than the requests of clients.
         findings = [*of_probes, *(each for each in findings if each.reason not in OF_REQUESTS)]
+    if ready and not min(findings).hard:
+        findings += _of_replacements(facts)
     return Outage(min(findings), cut_off=cut_off)
 
 
@@ -98,6 +107,17 @@ def _of_cases(facts: Facts, examined: Sequence[tuple[Object, Case]]) -> Iterator
         if case.standing is Standing.CLOSED and not facts.usage.has_all_gateways:
             message += "; a gateway that is terminating or out of reach may still have some"
         yield finding(reason_of(case), message)
+
+
+def _of_replacements(facts: Facts) -> Iterator[Finding]:
+    """Keep showing a fault that a new engine has not cured before, until one answers."""
+    repair = stored_repair(facts)
+    if repair is None or repair.replaced is None or not awaits_answer(repair, facts):
+        return
+    if replacements_in_a_row(repair.replaced, facts.now) > 1:
+        is_silent = repair.replaced.reason == ObservationReason.ENGINE_SILENT
+        reason = ObservationReason.ENGINE_SILENT if is_silent else ObservationReason.REQUESTS_FAILING
+        yield finding(reason, f"{repair.replaced.message}; its successor has not answered yet")
 
 
 def _of_unanswered(

@@ -11,6 +11,7 @@ from noctaya_operator.decide.repair.broken import came_after, next_broken, recor
 from noctaya_operator.decide.repair.retry import is_retrying, without_retry
 from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.intent.repair import stored_repair
+from noctaya_operator.judge.examination import awaits_answer
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.kube.objects import controlled_by
 from noctaya_operator.kube.pods import is_ready
@@ -44,11 +45,11 @@ def next_replacement(facts: FrontendFacts, judgment: Judgment) -> RepairStatus |
 
 
 def _followed(repair: RepairStatus | None, facts: FrontendFacts) -> RepairStatus | None:
-    """End a replacement once its successor is ready. Other repairs rest until the spec is corrected."""
+    """End a replacement once its successor answers. Other repairs rest until the spec is corrected."""
     if repair is None or repair.replaced is None or repair.state is RepairState.REPAIRING:
         return None
     has_successor = any(came_after(pod, repair.replaced) for pod in filter(is_ready, facts.backend_pods))
-    if repair.state is not RepairState.STARTING or not has_successor:
+    if repair.state is not RepairState.STARTING or not has_successor or awaits_answer(repair, facts):
         return repair
     changes = {
         "state": RepairState.REPAIRED,

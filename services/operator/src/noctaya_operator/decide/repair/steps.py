@@ -1,7 +1,7 @@
 """Decides the next step of a repair. See docs/decisions/0084.
 
 Repairing    a Job checks the cache, or downloads the weights
-Starting     the step is done, and the next start shows whether it has helped
+Starting     the step is done, and the next start shows whether it has helped; after a replacement, an answer
 Repaired     a replica has turned ready since, so another failed start gets all steps again
 Failed       no step is left, and `retry.py` tries new Pods while requests come
 Superseded   an edit has changed the engine or its weights
@@ -29,7 +29,7 @@ from noctaya_operator.intent.consent import job_hash
 from noctaya_operator.intent.jobs import brings
 from noctaya_operator.intent.repair import is_checking, is_downloading, is_open, stored_repair
 from noctaya_operator.judge.diagnosis import Blame, Diagnosis, Suspect, blame_among, has_served, last_load
-from noctaya_operator.judge.examination import BrokenReplica
+from noctaya_operator.judge.examination import BrokenReplica, awaits_answer
 from noctaya_operator.judge.judgment import Judgment
 from noctaya_operator.judge.lost_node import has_other_node
 from noctaya_operator.judge.start import CLUSTER_DELAY
@@ -187,7 +187,8 @@ def _follow(repair: RepairStatus, facts: Facts, judgment: Judgment) -> RepairSta
         return _follow_download(repair, facts)
     if is_checking(repair):
         return _follow_check(repair, facts, judgment)
-    return _repaired(repair, facts) if _has_started(repair, facts) else repair
+    has_helped = _has_started(repair, facts) and not awaits_answer(repair, facts)
+    return _repaired(repair, facts) if has_helped else repair
 
 
 def _is_superseded(repair: RepairStatus, facts: Facts) -> bool:
