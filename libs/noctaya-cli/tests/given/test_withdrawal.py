@@ -230,3 +230,11 @@ ENTRY = {"args": ["--trust-remote-code"], "env": {"HF_TRUST_REMOTE_CODE": "1"}, 
 def test_access_is_withdrawn_although_its_words_remain_elsewhere(entries: dict, lost: str) -> None:
     before = access_of_entries({"chat": ENTRY}, {})
     assert lost in access_of_entries(entries, {}).withdrawn_since(before, "chat")
+
+
+def test_a_default_that_a_model_overrides_is_not_its_access() -> None:
+    entries = {"own": {"env": {"HF_TOKEN": "own"}}, "plain": {}}
+    before = access_of_entries(entries, {"defaults": {"env": {"HF_TOKEN": "shared"}}})
+    after = access_of_entries(entries, {})
+    assert not after.withdrawn_since(before, "own")
+    assert "HF_TOKEN" in after.withdrawn_since(before, "plain")

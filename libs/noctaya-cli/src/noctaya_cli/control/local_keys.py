@@ -35,7 +35,11 @@ class LocalKeys:
             try:
                 key_file = read_models_file(models).keys
             except OptionError as error:
-                raise OptionError(f"{error}\nto name the key file itself, use --api-key-file") from error
+                usual = path_in(models, DEFAULT_KEY_FILE)
+                raise OptionError(
+                    f"{error}\nall keys stay as they are; to name the key file itself, use --api-key-file"
+                    + (f" {usual}" if usual.is_file() else "")
+                ) from error
         self.required, self._has_named_file = key_file is not None, False
         self._path = key_file or path_in(models, DEFAULT_KEY_FILE)
         self.subject, self.place = str(models), str(self._path)

@@ -31,6 +31,12 @@ class _Stated:
             frozenset(each for part in parts for each in part.words),
         )
 
+    def over(self, defaults: "_Stated") -> "_Stated":
+        """Add the defaults, except for the settings that this part has itself."""
+        own = {each.name for each in self.access}
+        inherited = frozenset(each for each in defaults.access if each.name not in own)
+        return self.joined([_Stated(inherited, defaults.words)])
+
     def lost_since(self, before: "_Stated") -> str:
         """Name a setting that has another value now, or whose words have left; empty for none."""
         gone = before.words - self.words
@@ -79,7 +85,7 @@ def access_of_entries(entries: Mapping[str, object], sections: Mapping[str, obje
     others = [section for name, section in sections.items() if name != "models"]
     shared = _stated(mapping(sections.get("defaults")), others)
     return StatedAccess(
-        {name: shared.joined([_stated(mapping(entry), entry)]) for name, entry in entries.items()}
+        {name: _stated(mapping(entry), entry).over(shared) for name, entry in entries.items()}
     )
 
 
