@@ -230,7 +230,7 @@ def _may_retry(stored: UpdateStatus, good: Record | None, plan: ServicePlan | No
     can_start_beside = can_overlap(plan, sound, nodes={}) and not stops_first
     # A try that is long overdue, as after an upgrade of the operator, would stop a replica unannounced.
     is_on_time = watched.age(stored.retry_at) < RETRY_PAUSE.total_seconds()
-    is_probed = good is None or good.excuses != stored.revision
+    is_probed = good is None or good.trusts_probe(stored)
     has_chance = has_second_chance(stored, plan.scaling.min, is_busy=watched.is_busy, is_probed=is_probed)
     may_take_place = is_on_time and has_chance
     has_room = can_start_beside and not stored.retry_when_asleep

@@ -25,6 +25,7 @@ from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy, UpdateState, Up
 from noctaya_api.v1alpha1.pod_template import PodTemplate
 from noctaya_core.manifests.readable import mapping
 from noctaya_core.update.baseline import baseline_for_update
+from noctaya_core.update.failure import PROBE_FAILED
 from noctaya_core.update.states import PENDING, has_second_chance
 from pydantic import Field
 
@@ -141,6 +142,11 @@ class Record(KubeModel):
             revision=precedent.revision or commit,
         )
 
+    def trusts_probe(self, status: UpdateStatus) -> bool:
+        """Tell whether the probe can judge another try, because this revision would not fail it too."""
+        may_share_failure = status.reason == PROBE_FAILED and not self.probed_path
+        return self.excuses != status.revision and not may_share_failure
+
     def encode(self) -> str:
         """Pack the record into one short string."""
         text = json.dumps(self.manifest(), separators=(",", ":"))
@@ -187,7 +193,8 @@ class Update:
     def spares_replicas(self, *, is_busy: bool) -> bool:
         """Tell whether this try must not take a working replica's place, because the successor has failed."""
         minimum = self.wanted_plan.scaling.min if self.wanted_plan else 0
-        has_chance = has_second_chance(self.status, minimum, is_busy=is_busy, is_probed=not self.is_excused)
+        is_probed = self.good is None or self.good.trusts_probe(self.status)
+        has_chance = has_second_chance(self.status, minimum, is_busy=is_busy, is_probed=is_probed)
         return self.is_retry and not has_chance
 
     @property

@@ -182,8 +182,9 @@ class Update:
             return False
         stats = service.stats
         is_busy = stats is None or bool(stats.demand or stats.pending)
+        is_probed = not self._excuse and self._to_compare is None
         minimum = self._wanted.scaling.minimum
-        return has_second_chance(self._status, minimum, is_busy=is_busy, is_probed=not self._excuse)
+        return has_second_chance(self._status, minimum, is_busy=is_busy, is_probed=is_probed)
 
     def _first_status(self, now: datetime) -> UpdateStatus | None:
         if self._good is None:
