@@ -118,9 +118,10 @@ async def test_a_retry_stops_no_model_that_has_taken_its_place() -> None:
         asking = world.state.spawn(keep_asking(world, 8 * MINUTE))
         await world.until(lambda: "retrySince" in world.status()["repair"])
         end_fault(world)
-        answer = await world.ask("other", seconds=5 * MINUTE)
+        answer = await world.ask("other", seconds=3 * MINUTE)
         assert (await world.ask("other")).pod is answer.pod
-        await asking
+        assert "retryHeldUntil" in world.status()["repair"]
+        await asking  # after that pause it is a sleeping model, which takes its turn like any other
 
 
 @cases("strategy", ["PerReplica", "None"], usual=["PerReplica"])
