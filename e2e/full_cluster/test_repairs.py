@@ -102,6 +102,28 @@ def test_an_emptied_cache_is_refilled_each_time(lab: Lab, scene: Scene) -> None:
         model.assert_repaired("Refill")
 
 
+@pytest.mark.release
+def test_a_new_pod_is_tried_after_a_failed_repair(scene: Scene) -> None:
+    runtime = scene.runtime(vllm=True, STUB_ECC_FILE=f"{names.CACHE_MOUNT}/ecc")
+    model = ServedModel(scene, runtime)
+    scene.await_zero()
+    scene.change(scaling={"scaleDownStabilization": "30m"})
+    model.disk.touch("ecc")
+
+    def is_refused() -> bool:
+        return model.client.ask(model="chat", tokens=8, within=DELIVERY_SECONDS).status == 503
+
+    def is_retrying() -> bool:
+        assert is_refused()
+        return "retrySince" in scene.status()["repair"]
+
+    scene.until(is_retrying, within=DELIVERY_SECONDS, what="a retry")
+    model.disk.remove("ecc")
+    scene.until(lambda: not is_refused(), within=DELIVERY_SECONDS, what="an answer")
+    model.assert_answers()
+    model.assert_repaired("Pod")
+
+
 def compiling_runtime(scene: Scene, *, favourite: str) -> str:
     """Apply a runtime that the scheduler puts on one node if it may. A file in the cache breaks a GPU."""
     place = {"key": "kubernetes.io/hostname", "operator": "In", "values": [favourite]}

@@ -47,6 +47,9 @@ class Disk:
     def touch(self, name: str) -> None:
         self._run("import sys; open(sys.argv[1], 'w').close()", f"/disk/{name}")
 
+    def remove(self, name: str) -> None:
+        self._run("import os, sys; os.remove(sys.argv[1])", f"/disk/{name}")
+
     def weights(self) -> set[str]:
         """The digests of the GGUF files, wherever they are."""
         digests = json.loads(self._run(HASH_FILES, "/disk"))
