@@ -101,6 +101,8 @@ spec:
             {{- end }}
             - name: NOCTAYA_HEALTH_PATH
               value: {{ $backend.healthPath | quote }}
+            - name: NOCTAYA_PUBLIC_SERVICE
+              value: {{ $service }}.{{ .Release.Namespace }}.svc
             {{- $backlog := add 600 (include "noctaya-gateway.seconds" $gateway.activationTimeout | int64) }}
             - name: NOCTAYA_BACKLOG_TIMEOUT
               value: {{ $backlog }}s
