@@ -281,8 +281,9 @@ class Reporter:
         """Stop reporting and report demand 0 once, within a second; True when nothing is left to expire."""
         if self._task is None:
             return True
-        self._task.cancel()
-        await asyncio.wait([self._task])
+        # A cancellation that meets a failing connection can be lost in the HTTP client.
+        while self._task.cancel():
+            await asyncio.wait([self._task], timeout=RETRY)
         self._task = None
         # A report that was under way may have left the connection in any state.
         await self._hang_up()
