@@ -17,6 +17,8 @@ def register() -> None:
     for name, function in globals().items():
         if name.startswith("cpu_") or name.endswith("_cpu"):
             setattr(_cpu_ops, name, function)
+    # On a processor with AMX, vLLM would choose compiled kernels for its matrices.
+    torch.cpu._is_amx_tile_supported = lambda: False
     torch.ops._C.init_cpu_memory_env = lambda nodes: None
     torch.ops._C.compute_slot_mapping_kernel_impl = _map_encoder_slots
     RotaryEmbedding.forward_cpu = RotaryEmbedding.forward_native
