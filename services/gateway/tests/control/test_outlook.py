@@ -6,14 +6,14 @@ import asyncio
 from collections.abc import Sequence
 
 import pytest
-from noctaya_gateway.activation.outlook import ALWAYS_THERE, INTERVAL, PATIENCE, Outlook, Prospect
+from noctaya_gateway.activation.outlook import ALWAYS_THERE, CONFIRM_AFTER, INTERVAL, Outlook, Prospect
 from noctaya_gateway.backends.balancer import Address
 from noctaya_gateway.backends.json_client import Unreadable
 from noctaya_gateway.settings import GatewaySettings
 from noctaya_kit.simulation.processes import simulated
 from pydantic import ValidationError
 
-ENOUGH = PATIENCE + 15
+ENOUGH = CONFIRM_AFTER + 15
 
 
 class Cluster:
@@ -60,7 +60,7 @@ async def test_g8_signs_that_pass_do_not_add_up() -> None:
     for _ in range(3):
         cluster.names.remove("chat.team.svc")
         cluster.stuck.add("team/code")
-        assert await cluster.run(PATIENCE - 1) == []
+        assert await cluster.run(CONFIRM_AFTER - 1) == []
         cluster.names.add("chat.team.svc")
         cluster.stuck.clear()
         assert await cluster.run(INTERVAL) == []

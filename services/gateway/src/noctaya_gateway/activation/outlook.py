@@ -26,7 +26,7 @@ from noctaya_gateway.backends.search_domains import absolute
 INTERVAL: Final = 2.0
 """Seconds between two questions about a model."""
 TIMEOUT: Final = 3.0
-PATIENCE: Final = 25.0
+CONFIRM_AFTER: Final = 25.0
 """Seconds for which the answers must agree. An autoscaler has announced its node by then."""
 RENEWAL_COUNTS: Final = 2 * STUCK_RENEW_SECONDS
 """Seconds for which a renewal shows that the operator still means its notice."""
@@ -75,7 +75,7 @@ class _Signs:
             self.missing_since = None
         elif self.missing_since is None:
             self.missing_since = now
-        self.is_deleted = self.missing_since is not None and now >= self.missing_since + PATIENCE
+        self.is_deleted = self.missing_since is not None and now >= self.missing_since + CONFIRM_AFTER
 
     def note_prospect(self, now: float, prospect: Prospect) -> None:
         self.answered_at = now
@@ -95,7 +95,7 @@ class _Signs:
         """Only a renewal counts, since a notice outlives an operator that is down."""
         if self.stuck_since is None or now > self.renewed_at + RENEWAL_COUNTS:
             return False
-        return self.renewed_at >= self.stuck_since + PATIENCE
+        return self.renewed_at >= self.stuck_since + CONFIRM_AFTER
 
 
 async def ask_gateway(address: Address, service: str) -> Prospect:
@@ -136,12 +136,14 @@ class Outlook:
     def is_under_way(self, model: str) -> bool:
         """Tell whether a gateway that still answers has reported a step that ends with the model's start."""
         signs = self._signs.get(model)
-        return signs is not None and signs.was_under_way and self._clock() < signs.answered_at + PATIENCE
+        if signs is None or not signs.was_under_way:
+            return False
+        return self._clock() < signs.answered_at + CONFIRM_AFTER
 
     def is_queued(self, model: str) -> bool:
         """Tell whether the timeouts stand still at the gateway that has just answered."""
         signs = self._signs.get(model)
-        return signs is not None and self._clock() < signs.queued_at + PATIENCE
+        return signs is not None and self._clock() < signs.queued_at + CONFIRM_AFTER
 
     async def follow(self, awaited: Callable[[], Iterable[str]]) -> None:
         """Keep asking about the models that requests wait for."""
