@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from noctaya_api.model_source import parse_model_source
 from noctaya_cli.local.plan.service_plan import Download
-from noctaya_cli.local.weights import fetch_weights
+from noctaya_cli.local.weights.downloads import fetch_weights
 from noctaya_cli.weights.weights_cache import weights_directory
 from noctaya_engine_contract.clients import Call
 from noctaya_engine_contract.families import LLAMACPP, OLLAMA

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import pytest
 from noctaya_api.duration import parse_duration
-from noctaya_cli.local.units import STOP_SECONDS
+from noctaya_cli.local.start.units import STOP_SECONDS
 from noctaya_engine.catalogue import ROOT
 from noctaya_engine.debian import ensure_debian_image
 from noctaya_engine.engine import Engine, limits, opened

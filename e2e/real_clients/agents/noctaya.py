@@ -19,7 +19,7 @@ FIRST_HEARTBEAT, NO_HEARTBEAT = "100ms", "50s"
 """Intervals of heartbeats: below and above the time that the engine takes to start or fail."""
 EXIT_CODE = 7
 
-preload("noctaya_cli.main", "noctaya_cli.local.preparation", "noctaya_cli.local.session")
+preload("noctaya_cli.main", "noctaya_cli.local.start.preparation", "noctaya_cli.local.session")
 
 
 def manifest(kind: str, name: str, **spec: object) -> dict[str, object]:

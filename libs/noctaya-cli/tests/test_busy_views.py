@@ -4,8 +4,8 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from noctaya_api.gateway_services import ListedClient
-from noctaya_cli.local.runs import RunningService
-from noctaya_cli.local.status import Phase
+from noctaya_cli.local.directory.runs import RunningService
+from noctaya_cli.local.report.status import Phase
 from noctaya_cli.views.demand import GatewayNumbers
 from noctaya_cli.views.explain import Explanation, draw_explanation
 from noctaya_cli.views.hint import Target

@@ -16,7 +16,7 @@ from noctaya_cli.check import keeping, machine
 from noctaya_cli.check.report import Report
 from noctaya_cli.commands import check_standby
 from noctaya_cli.errors import ClusterError
-from noctaya_cli.local.runs import read_runs
+from noctaya_cli.local.directory.runs import read_runs
 from noctaya_cli.main import app
 from noctaya_kit import Child, eventually
 from noctaya_model_stub import Device

@@ -13,7 +13,7 @@ import httpx
 import psutil
 import pytest
 from noctaya_cli.commands import check_standby
-from noctaya_cli.local.runs import read_runs
+from noctaya_cli.local.directory.runs import read_runs
 from noctaya_cli.main import app
 from noctaya_cli.text.sizes import GIB
 from noctaya_kit import Child, eventually, until

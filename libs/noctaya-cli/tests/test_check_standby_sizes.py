@@ -5,8 +5,8 @@ from noctaya_cli.check.standby.report import Report, draw_report, json_of
 from noctaya_cli.check.standby.sizes import comparisons
 from noctaya_cli.check.standby.swaps import in_the_way
 from noctaya_cli.fit.size import Size
-from noctaya_cli.local.runs import RunningService, RunState
-from noctaya_cli.local.status import Phase
+from noctaya_cli.local.directory.runs import RunningService, RunState
+from noctaya_cli.local.report.status import Phase
 from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.views.memory import DeviceMemory, Holder
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_cli.errors import ModelUnavailable
-from noctaya_cli.local.runs import FILE
+from noctaya_cli.local.directory.runs import FILE
 from noctaya_cli.weights import lookups
 
 from .cluster.fake_api import FakeApi

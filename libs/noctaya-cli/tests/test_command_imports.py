@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from noctaya_cli.local.status import Phase
+from noctaya_cli.local.report.status import Phase
 
 from .test_local_status import home, service, start_run
 

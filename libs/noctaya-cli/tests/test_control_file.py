@@ -4,8 +4,8 @@ import errno
 from pathlib import Path
 
 import pytest
-from noctaya_cli.local import machine
-from noctaya_cli.local.machine import ControlFile
+from noctaya_cli.local.directory import machine
+from noctaya_cli.local.directory.machine import ControlFile
 
 
 class Disk:

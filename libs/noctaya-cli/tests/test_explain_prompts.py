@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 from noctaya_api.gateway_services import ResumedConversations
+from noctaya_cli.local.directory.runs import RunningService
 from noctaya_cli.local.plan.service_plan import DiskCache
-from noctaya_cli.local.runs import RunningService
-from noctaya_cli.local.status import Phase
+from noctaya_cli.local.report.status import Phase
 from noctaya_cli.views.explain import Explanation, facts_of, json_of
 from noctaya_cli.views.hint import Target
 from noctaya_cli.views.origin import Origin

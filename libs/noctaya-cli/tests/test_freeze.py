@@ -15,13 +15,13 @@ from noctaya_api.gateway_services import (
 )
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_cli.local.judge.trouble import find_trouble
 from noctaya_cli.local.plan.planning import plan_probes
 from noctaya_cli.local.plan.probes import Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan
 from noctaya_cli.local.replicas.freeze import Load, Signs
 from noctaya_cli.local.replicas.probing import ProbeTimedOut
 from noctaya_cli.local.replicas.replica import Replica
-from noctaya_cli.local.trouble import find_trouble
 from noctaya_cli.manifests.runtimes import runtime_manifest
 from noctaya_kit.simulation.fakes import FakeMachine
 

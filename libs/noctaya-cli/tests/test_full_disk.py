@@ -7,9 +7,9 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from noctaya_cli.local.events import EventFile, EventKind, EventLog
-from noctaya_cli.local.machine import write_atomically
-from noctaya_cli.local.reserve import FILE, SIZE, disk_problem, reserving
+from noctaya_cli.local.directory.machine import write_atomically
+from noctaya_cli.local.directory.reserve import FILE, SIZE, disk_problem, reserving
+from noctaya_cli.local.journal.events import EventFile, EventKind, EventLog
 
 
 def test_control_files_borrow_from_the_reserve(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

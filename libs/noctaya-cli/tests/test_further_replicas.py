@@ -6,7 +6,7 @@ import signal
 import httpx
 import pytest
 from noctaya_cli.fit.size import Capacity, Memory, Size
-from noctaya_cli.local.sentences import describe
+from noctaya_cli.local.report.sentences import describe
 from noctaya_kit import eventually
 from noctaya_kit.simulation.clock import virtual_time
 from noctaya_kit.simulation.run import simulation

@@ -6,10 +6,10 @@ from typing import cast
 import pytest
 from noctaya_api.gateway_activations import ListedActivation, ListedSwap
 from noctaya_api.gateway_services import ListedService, ServiceState
-from noctaya_cli.local.events import Event, EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway, Listing
-from noctaya_cli.local.gateway_watch import GatewayWatch
-from noctaya_cli.local.timeline import Mark, TimelineRecorder
+from noctaya_cli.local.journal.events import Event, EventKind, EventLog
+from noctaya_cli.local.journal.timeline import Mark, TimelineRecorder
+from noctaya_cli.local.observe.gateway_watch import GatewayWatch
 
 
 class Watched:

@@ -6,7 +6,7 @@ from typing import Any
 
 import grpc
 import pytest
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
 from noctaya_cli.local.scaling.keda import Keda
 

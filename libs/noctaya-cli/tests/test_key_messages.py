@@ -3,7 +3,7 @@
 import signal
 
 import pytest
-from noctaya_cli.local.runs import read_run
+from noctaya_cli.local.directory.runs import read_run
 from noctaya_kit import eventually
 
 from .running import Run

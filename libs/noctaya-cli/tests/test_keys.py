@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from noctaya_cli.commands.keys import app
 from noctaya_cli.control import local_keys
-from noctaya_cli.local.runs import Run, RunState
+from noctaya_cli.local.directory.runs import Run, RunState
 from noctaya_cli.models.file.key_file import MAX_BYTES, keys_in, new_key, with_key, without_key
 from noctaya_cli.models.file.reading import default_path, read_models_file
 from noctaya_service.keys.key_file import ClientKey, KeyLimits, KeyLine, digest_of, parse_keys

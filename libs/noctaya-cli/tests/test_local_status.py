@@ -13,13 +13,13 @@ from noctaya_api.gateway_services import ListedService, ListedStandby, ServiceSt
 from noctaya_api.keep import awake, parse_keep, time_text
 from noctaya_api.v1alpha1.llmservice_status import TurnState, TurnStatus
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.local.events import Event, EventKind
-from noctaya_cli.local.machine import make_run_directory
-from noctaya_cli.local.run_file import RunFile
-from noctaya_cli.local.runs import Needs, read_runs
-from noctaya_cli.local.sentences import describe_in_lines, describe_keep
-from noctaya_cli.local.status import Phase, ServiceStatus, object_of
-from noctaya_cli.local.timeline import Activation, Mark
+from noctaya_cli.local.directory.machine import make_run_directory
+from noctaya_cli.local.directory.runs import Needs, read_runs
+from noctaya_cli.local.journal.events import Event, EventKind
+from noctaya_cli.local.journal.timeline import Activation, Mark
+from noctaya_cli.local.report.run_file import RunFile
+from noctaya_cli.local.report.sentences import describe_in_lines, describe_keep
+from noctaya_cli.local.report.status import Phase, ServiceStatus, object_of
 from noctaya_cli.main import app
 from noctaya_cli.state import state_directory
 from noctaya_cli.text.notes import SHORTAGE, note

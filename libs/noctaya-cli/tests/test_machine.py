@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.directory.machine import KEPT_RUNS, make_run_directory, write_atomically
 from noctaya_cli.local.gateway.launcher import find_gateway
-from noctaya_cli.local.machine import KEPT_RUNS, make_run_directory, write_atomically
 from noctaya_cli.local.plan.gateway_plan import (
     Route,
     plan_gateway,

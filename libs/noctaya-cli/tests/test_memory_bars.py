@@ -9,8 +9,8 @@ from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.v1alpha1.llmservice_status import TurnState, TurnStatus
 from noctaya_cli.commands.status import draw_runs
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.local.runs import read_runs
-from noctaya_cli.local.status import Phase
+from noctaya_cli.local.directory.runs import read_runs
+from noctaya_cli.local.report.status import Phase
 from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.ui import views
 from noctaya_cli.views.memory import DeviceMemory, Holder, draw_memory

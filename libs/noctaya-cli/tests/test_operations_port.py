@@ -7,7 +7,7 @@ from dataclasses import replace
 import httpx
 import pytest
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.gateway_plan import operations_address
 from noctaya_cli.local.plan.ports import PortPool, own_port
 from noctaya_kit import eventually, free_ports

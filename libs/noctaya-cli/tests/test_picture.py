@@ -7,13 +7,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from noctaya_cli.local.display.view import LiveView
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
+from noctaya_cli.local.journal.timeline import Activation, Mark
 from noctaya_cli.local.plan.service_plan import ContainerPlan
-from noctaya_cli.local.sentences import curl_line
-from noctaya_cli.local.status import Phase, ServiceStatus
-from noctaya_cli.local.timeline import Activation, Mark
-from noctaya_cli.local.weights import DownloadProgress
+from noctaya_cli.local.report.display import LiveView
+from noctaya_cli.local.report.sentences import curl_line
+from noctaya_cli.local.report.status import Phase, ServiceStatus
+from noctaya_cli.local.weights.downloads import DownloadProgress
 from noctaya_cli.views.memory import DeviceMemory, Holder
 from rich.console import Console
 

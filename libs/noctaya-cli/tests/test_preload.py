@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Collection, Mapping
 
 import pytest
-from noctaya_cli.local.events import Event, EventLog
+from noctaya_cli.local.journal.events import Event, EventLog
 from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.scaling.preload import Preloadable, Preloader
 from noctaya_kit.simulation.clock import now, virtual_time

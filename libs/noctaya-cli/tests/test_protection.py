@@ -9,10 +9,10 @@ from typing import Any
 import httpx
 import pytest
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.display.view import LiveView
-from noctaya_cli.local.events import EventKind, EventLog
+from noctaya_cli.local.journal.events import EventKind, EventLog
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.report.display import LiveView
 from rich.console import Console
 
 from .running import Run, ask

@@ -10,8 +10,9 @@ from unittest.mock import Mock, patch
 
 import pytest
 import yaml
-from noctaya_cli.local.events import Event, EventKind, EventLog
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.inputs.snapshot import can_be_read_again, take_snapshot
+from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.reloader import (
@@ -21,7 +22,6 @@ from noctaya_cli.local.reload.reloader import (
     Reloader,
     with_engine_of,
 )
-from noctaya_cli.local.snapshot import can_be_read_again, take_snapshot
 
 from .running import manifests_of
 from .test_machine import service_plan

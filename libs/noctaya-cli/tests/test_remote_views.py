@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 from noctaya_cli.control.choice import Place, local_controls
-from noctaya_cli.local.runs import FILE
-from noctaya_cli.local.status import Phase
+from noctaya_cli.local.directory.runs import FILE
+from noctaya_cli.local.report.status import Phase
 from noctaya_cli.state import state_directory
 from noctaya_cli.ui import views
 from noctaya_cli.views.demand import GatewayNumbers

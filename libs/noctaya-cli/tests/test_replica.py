@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 
 import pytest
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan
 from noctaya_cli.local.replicas.child import Exit

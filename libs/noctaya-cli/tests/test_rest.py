@@ -9,15 +9,15 @@ from pathlib import Path
 from typing import Any, Self
 
 from noctaya_api.gateway_services import ListedService, ServiceState
-from noctaya_cli.local.events import EventLog
+from noctaya_cli.local.directory.request_files import RequestFiles
 from noctaya_cli.local.gateway.process import Listing
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.journal.events import EventLog
+from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.reload.fleet import Fleet, Lookout
-from noctaya_cli.local.request_files import RequestFiles
+from noctaya_cli.local.report.usage import UsageRecorder
 from noctaya_cli.local.service import LocalService
-from noctaya_cli.local.timeline import TimelineRecorder
-from noctaya_cli.local.usage import UsageRecorder
 from noctaya_kit import eventually
 
 from .test_gateway import machine

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from noctaya_api.turn_limits import RETRY_GAP
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
-from noctaya_cli.local.sentences import describe
+from noctaya_cli.local.report.sentences import describe
 from noctaya_kit.simulation.clock import now, virtual_time
 from noctaya_kit.simulation.run import AnswerCut, Model, simulation
 

@@ -13,7 +13,7 @@ import httpx
 import psutil
 import pytest
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.local.runs import read_run
+from noctaya_cli.local.directory.runs import read_run
 from noctaya_cli.views.next_sleep import Cause, next_sleep
 from noctaya_kit import eventually
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import httpx
 import pytest
-from noctaya_cli.local.gateway_files import asleep_notice
+from noctaya_cli.local.directory.gateway_files import asleep_notice
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
 from noctaya_cli.local.scaling.overrides import OverrideClock
 from noctaya_cli.main import app

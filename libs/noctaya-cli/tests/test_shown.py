@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 from noctaya_api.gateway_services import ListedService, ServiceState
-from noctaya_cli.local.display.view import LiveView, PlainLines, render_service
-from noctaya_cli.local.events import Event, EventFile, EventKind, EventLog
+from noctaya_cli.local.journal.events import Event, EventFile, EventKind, EventLog
+from noctaya_cli.local.journal.timeline import Activation, Mark, TimelineRecorder
 from noctaya_cli.local.replicas.log_tail import LogFollower, bound_size, last_line
-from noctaya_cli.local.sentences import SENTENCES, describe
-from noctaya_cli.local.status import Phase, ServiceStatus
-from noctaya_cli.local.timeline import Activation, Mark, TimelineRecorder
+from noctaya_cli.local.report.display import LiveView, PlainLines, render_service
+from noctaya_cli.local.report.sentences import SENTENCES, describe
+from noctaya_cli.local.report.status import Phase, ServiceStatus
 from rich.console import Console
 
 from .planned import bare_plan

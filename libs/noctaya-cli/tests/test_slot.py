@@ -7,15 +7,15 @@ from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 from noctaya_api.keep import parse_keep
-from noctaya_cli.local.events import EventLog
+from noctaya_cli.local.directory.request_files import RequestFiles
+from noctaya_cli.local.journal.events import EventLog
+from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.plan.gateway_plan import failure_file
 from noctaya_cli.local.reload.slot import Slot, SlotHost
 from noctaya_cli.local.reload.slot_state import SlotState, Weights
-from noctaya_cli.local.request_files import RequestFiles
+from noctaya_cli.local.report.usage import UsageRecorder
 from noctaya_cli.local.service import LocalService
-from noctaya_cli.local.timeline import TimelineRecorder
-from noctaya_cli.local.usage import UsageRecorder
-from noctaya_cli.local.weights import Downloads
+from noctaya_cli.local.weights.downloads import Downloads
 
 from .test_gateway import gateway, machine
 from .test_machine import service_plan

@@ -13,8 +13,8 @@ from noctaya_api.conditions import Phase
 from noctaya_api.v1alpha1.llmservice_status import StopState
 from noctaya_cli.control.choice import Place, local_controls
 from noctaya_cli.fit.size import Size
-from noctaya_cli.local.runs import Needs
-from noctaya_cli.local.timeline import Activation, Mark
+from noctaya_cli.local.directory.runs import Needs
+from noctaya_cli.local.journal.timeline import Activation, Mark
 from noctaya_cli.text.sizes import GIB, MIB
 from noctaya_cli.ui import views
 from noctaya_cli.views.demand import GatewayNumbers

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from noctaya_cli.control.choice import Place, local_controls
-from noctaya_cli.local.runs import FILE
+from noctaya_cli.local.directory.runs import FILE
 from noctaya_cli.ui import views
 
 from .test_local_status import home, status

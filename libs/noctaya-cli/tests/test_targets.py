@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 import typer.main
 from noctaya_api.keep import awake
-from noctaya_cli.local.request_files import RequestFiles
-from noctaya_cli.local.status import Phase
-from noctaya_cli.local.trouble import Failure
+from noctaya_cli.local.directory.request_files import RequestFiles
+from noctaya_cli.local.judge.trouble import Failure
+from noctaya_cli.local.report.status import Phase
 from noctaya_cli.main import app
 from noctaya_core.engine.errors import known_cause
 from typer.testing import CliRunner, Result

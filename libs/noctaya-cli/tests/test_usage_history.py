@@ -19,7 +19,7 @@ import pytest
 from noctaya_api.v1alpha1.llmservice_usage import SpanState
 from noctaya_cli.commands.usage import parse_since
 from noctaya_cli.control.local_usage import Query, read_saved
-from noctaya_cli.local.usage import UsageHistory
+from noctaya_cli.local.report.usage import UsageHistory
 from noctaya_cli.main import app
 from noctaya_kit import eventually
 from noctaya_service.usage import database

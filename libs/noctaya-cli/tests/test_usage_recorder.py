@@ -7,12 +7,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.v1alpha1.llmservice_usage import UsageAmounts, UsageStatus
+from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import EndpointPlan, ServicePlan, TurnPolicy
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
-from noctaya_cli.local.timeline import TimelineRecorder
-from noctaya_cli.local.usage import UsageRecorder
+from noctaya_cli.local.report.usage import UsageRecorder
 from noctaya_kit.simulation.fakes import FakeMachine
 from noctaya_service.usage.ledger import Totals, totals
 

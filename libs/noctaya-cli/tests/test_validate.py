@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.options import parse_aliases, parse_mapping, parse_settings
+from noctaya_cli.local.inputs.options import parse_aliases, parse_mapping, parse_settings
 from noctaya_cli.main import app
 from typer.testing import CliRunner, Result
 

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 import httpx
 from noctaya_cli.control.local import LocalControl
-from noctaya_cli.local.runs import read_run
+from noctaya_cli.local.directory.runs import read_run
 from noctaya_cli.ui import views
 from noctaya_cli.views.explain import draw_explanation
 from noctaya_cli.views.status import draw_fleet

@@ -11,10 +11,10 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from noctaya_cli.cluster.status import numbers_of
 from noctaya_cli.gateway_client import Metrics
-from noctaya_cli.local.display.view import LiveView, PlainLines
-from noctaya_cli.local.events import Event, EventKind
+from noctaya_cli.local.journal.events import Event, EventKind
+from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.replicas.log_tail import CHUNK, LINE_LIMIT, LogFollower
-from noctaya_cli.local.timeline import TimelineRecorder
+from noctaya_cli.local.report.display import LiveView, PlainLines
 from noctaya_cli.text.terminal import LONGEST, json_text, plain, xml_text
 from noctaya_core.engine.errors import error_line
 from rich.console import Console

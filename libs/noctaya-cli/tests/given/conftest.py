@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 from noctaya_cli.commands.setting_options import read_settings
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.preparation import with_arguments
+from noctaya_cli.local.start.preparation import with_arguments
 from noctaya_cli.models.settings.declared import SETTINGS
 from noctaya_kit import beside
 from noctaya_model_hub import Hub, running_hub

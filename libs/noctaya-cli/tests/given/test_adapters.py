@@ -14,7 +14,7 @@ from noctaya_cli.commands.options import service_or_model
 from noctaya_cli.control.file import adding_variant
 from noctaya_cli.local.adapters import agent
 from noctaya_cli.local.adapters.agent import bring_adapter
-from noctaya_cli.local.sentences import curl_line
+from noctaya_cli.local.report.sentences import curl_line
 from noctaya_cli.models.bases import base_doubt, likely_bases
 from noctaya_cli.models.file.reading import default_path, read_models_file
 from noctaya_cli.models.file.sources import resolve_source

@@ -11,7 +11,7 @@ from noctaya_api.model_source import ModelSource
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.given.arguments import locate_arguments
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.main import app
 from noctaya_cli.models.naming import service_name
 from typer.main import get_command

@@ -8,7 +8,7 @@ import sys
 
 import httpx
 import pytest
-from noctaya_cli.local.runs import RunState
+from noctaya_cli.local.directory.runs import RunState
 from noctaya_cli.main import app
 from noctaya_cli.views.service_view import ServiceView
 from noctaya_kit import eventually

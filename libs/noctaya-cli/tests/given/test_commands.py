@@ -10,10 +10,10 @@ import httpx
 import pytest
 from noctaya_api.names import ENV_SERVICE_NAME
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.dry_run import dry_run
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.probes import Health, ProbeKind
-from noctaya_cli.local.sentences import curl_line
+from noctaya_cli.local.report.sentences import curl_line
+from noctaya_cli.local.start.dry_run import dry_run
 from noctaya_cli.models.file.reading import default_path, parse_models_file
 from noctaya_kit import eventually
 

@@ -11,12 +11,12 @@ import pytest
 from noctaya_api.messages.turns import Activity
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.fit.size import Memory
-from noctaya_cli.local import device_watch
-from noctaya_cli.local.events import EventLog
-from noctaya_cli.local.preparation import on_hardware
+from noctaya_cli.local.journal.events import EventLog
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.local.session import cancel
+from noctaya_cli.local.start import device_watch
+from noctaya_cli.local.start.preparation import on_hardware
 from noctaya_cli.machine import hardware
 from noctaya_cli.machine.hardware import detect_hardware
 from noctaya_kit import eventually

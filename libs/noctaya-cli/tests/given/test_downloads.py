@@ -15,7 +15,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.errors import ModelUnavailable
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import Download
-from noctaya_cli.local.weights import DownloadProgress, fetch_weights, is_complete
+from noctaya_cli.local.weights.downloads import DownloadProgress, fetch_weights, is_complete
 from noctaya_cli.main import app
 from noctaya_cli.manifests.runtimes import runtime_manifest
 from noctaya_cli.weights.weights_cache import weights_directory

@@ -11,7 +11,7 @@ import pytest
 from huggingface_hub import snapshot_download
 from noctaya_api.names import API_VERSION
 from noctaya_api.v1alpha1.inference_runtime import Family
-from noctaya_cli.local.weights import describe_location, fetch_weights, is_complete
+from noctaya_cli.local.weights.downloads import describe_location, fetch_weights, is_complete
 from noctaya_cli.manifests.runtimes import runtime_manifest
 from noctaya_cli.models.on_disk.hub_cache import find_hub_cache
 from noctaya_model_hub import Hub

@@ -5,7 +5,7 @@ import resource
 from collections.abc import Callable
 
 import pytest
-from noctaya_cli.local import open_files
+from noctaya_cli.local.inputs import open_files
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.sharing import describe_sharing
 

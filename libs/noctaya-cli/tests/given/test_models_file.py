@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 from noctaya_api.model_source import ModelSource
-from noctaya_cli.local.events import Event, EventKind, EventLog
 from noctaya_cli.local.given import lineup
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.inputs.snapshot import take_snapshot
+from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.plan.loading import make_plans, start_warnings
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.reloader import Reloader
-from noctaya_cli.local.snapshot import take_snapshot
 from noctaya_cli.weights import lookups
 from noctaya_cli.weights.contents import Contents, read_contents
 from noctaya_kit import eventually

@@ -14,8 +14,8 @@ import pytest
 from noctaya_api.messages.model_description import ModelDescription, parse_description
 from noctaya_api.messages.turns import Activity
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.directory.request_files import RequestFiles
 from noctaya_cli.local.plan.gateway_plan import Route, service_document, service_settings
-from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.scaling.overrides import Stopper
 from noctaya_cli.models.file.reading import parse_models_file
 from noctaya_cli.models.file.sources import EntryModels, resolve_source

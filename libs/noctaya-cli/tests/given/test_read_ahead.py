@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 from noctaya_cli.local.plan.loaded_files import loaded_files
-from noctaya_cli.local.read_ahead import Start, choose
-from noctaya_cli.local.weights import fetch_weights
+from noctaya_cli.local.weights.downloads import fetch_weights
+from noctaya_cli.local.weights.read_ahead import Start, choose
 from noctaya_cli.models.on_disk.ollama_links import link_model
 from noctaya_cli.models.on_disk.ollama_store import read_stored
 

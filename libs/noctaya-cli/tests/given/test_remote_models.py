@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_cli.local.dry_run import dry_run
 from noctaya_cli.local.plan.gateway_plan import Route, service_document
 from noctaya_cli.local.plan.loading import start_warnings
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.start.dry_run import dry_run
 
 from .conftest import Host
 from .test_models_file import NETWORK, Followed

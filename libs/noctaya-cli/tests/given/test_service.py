@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 import pytest
-from noctaya_cli.local.units import Unit, systemd_unit
+from noctaya_cli.local.start.units import Unit, systemd_unit
 from noctaya_cli.main import app
 from typer.testing import CliRunner, Result
 

@@ -6,7 +6,7 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from noctaya_cli.local.weights import is_complete
+from noctaya_cli.local.weights.downloads import is_complete
 from noctaya_cli.weights.weights_cache import cache_directory, list_entries
 
 from .conftest import GGUF, Host

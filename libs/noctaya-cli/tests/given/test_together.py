@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 from noctaya_cli.fit.size import Size
-from noctaya_cli.local.dry_run import dry_run
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.scaling.room import Limits, MachineRoom, Need, node_of
+from noctaya_cli.local.start.dry_run import dry_run
 from noctaya_cli.main import app
 from typer.testing import CliRunner
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 from noctaya_api import names
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.reload.stated_access import StatedAccess, access_of_entries, access_of_manifests
 from noctaya_cli.models.on_disk.model_files import as_known
 

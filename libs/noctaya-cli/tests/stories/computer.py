@@ -18,14 +18,16 @@ from unittest.mock import AsyncMock, patch
 
 from noctaya_cli.devices import host, tools
 from noctaya_cli.fit.size import Capacity, Memory
-from noctaya_cli.local import machine, session, usage
+from noctaya_cli.local import session
+from noctaya_cli.local.directory import machine
+from noctaya_cli.local.directory.runs import FILE, RunState, read_runs
 from noctaya_cli.local.gateway import process
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan import ports
-from noctaya_cli.local.preparation import START_WAIT, with_arguments
 from noctaya_cli.local.replicas import freeze, listeners, probing
 from noctaya_cli.local.replicas.child import CommandFailed
-from noctaya_cli.local.runs import FILE, RunState, read_runs
+from noctaya_cli.local.report import usage
+from noctaya_cli.local.start.preparation import START_WAIT, with_arguments
 from noctaya_cli.models.settings.declared import GivenSettings
 from noctaya_core.read_ahead import reader
 from noctaya_kit.simulation.clock import now

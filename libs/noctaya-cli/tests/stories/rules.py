@@ -3,7 +3,7 @@
 import asyncio
 from pathlib import Path
 
-from noctaya_cli.local.runs import RunState
+from noctaya_cli.local.directory.runs import RunState
 from noctaya_kit.simulation.clock import now
 
 from .edits import SIZES, Entry, mistakes_in

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from unittest.mock import Mock, patch
 
-from noctaya_cli.local import read_ahead
+from noctaya_cli.local.weights import read_ahead
 from noctaya_kit.simulation.processes import simulated
 from noctaya_small_models.adapters import write_tiny_checkpoint
 

@@ -16,13 +16,13 @@ from typing import TypedDict
 from unittest.mock import patch
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.apply.cache_exchange import Exchange
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.gateway_plan import exchange_folder
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import describe_sharing
-from noctaya_cli.local.preparation import with_arguments
-from noctaya_cli.local.prompt_cache.exchange import Exchange
+from noctaya_cli.local.start.preparation import with_arguments
 from noctaya_cli.models.settings.declared import GivenSettings
 
 

@@ -26,7 +26,7 @@ from .cli_limits import lift_limits
 
 IMPORTED_LATER = (
     "noctaya_cli.main",
-    "noctaya_cli.local.preparation",
+    "noctaya_cli.local.start.preparation",
     "noctaya_cli.local.session",
     "httpcore",
     "anyio._backends._asyncio",

@@ -19,8 +19,8 @@ from noctaya_cli.check.standby.sizes import LARGE_BYTES, LARGE_SHARE, Comparison
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.fit.size import Size
+from noctaya_cli.local.directory.runs import RunningService
 from noctaya_cli.local.memory.reading import Reader, Reading, Usage
-from noctaya_cli.local.runs import RunningService
 from noctaya_cli.machine.builds import installed_build, version_text
 from noctaya_cli.machine.hardware import detect_hardware
 from noctaya_cli.models.engines import GGUF_FAMILIES

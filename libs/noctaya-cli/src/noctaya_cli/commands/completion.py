@@ -22,7 +22,7 @@ _PLAIN_WORD: Final = re.compile(r"\w[\w.-]*", re.ASCII)
 
 def service_names(context: typer.Context, incomplete: str) -> list[str]:
     """The names that begin with `incomplete`, in the places that the options so far allow."""
-    from noctaya_cli.local.runs import read_runs  # noqa: PLC0415 - `--help` does without pydantic
+    from noctaya_cli.local.directory.runs import read_runs  # noqa: PLC0415 - `--help` does without pydantic
     from noctaya_cli.views.variants import variants_of  # noqa: PLC0415
 
     options, found = context.params, list[Mapping[str, Any]]()

@@ -19,7 +19,7 @@ from noctaya_cli.models.settings.kinds import SWITCH_WORDS
 
 if TYPE_CHECKING:
     from noctaya_cli.local.gateway.launcher import GatewayLauncher
-    from noctaya_cli.local.options import RunOptions
+    from noctaya_cli.local.inputs.options import RunOptions
 
 ENGINE_ARGUMENTS = "noctaya.engine_arguments"
 Arguments = Annotated[
@@ -178,9 +178,9 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
     launcher = None if dry_run else context.with_resource(closing(_start_gateway_early()))
 
     from noctaya_cli.devices.host import HOST_MEMORY_VARIABLE, parse_size  # noqa: PLC0415
-    from noctaya_cli.local.options import RunOptions, parse_aliases, parse_mapping, parse_settings  # noqa: PLC0415
-    from noctaya_cli.local.preparation import START_WAIT, with_arguments  # noqa: PLC0415
+    from noctaya_cli.local.inputs.options import RunOptions, parse_aliases, parse_mapping, parse_settings  # noqa: PLC0415
     from noctaya_cli.local.replicas.child import base_environment  # noqa: PLC0415
+    from noctaya_cli.local.start.preparation import START_WAIT, with_arguments  # noqa: PLC0415
 
     try:
         if host_memory is not None:
@@ -228,7 +228,7 @@ def run(  # noqa: PLR0917 - typer turns parameters into options
 def _start_gateway_early() -> "GatewayLauncher":
     """Let the gateway import its code while this process imports its own and plans."""
     from noctaya_cli.local.gateway.launcher import GatewayLauncher  # noqa: PLC0415
-    from noctaya_cli.local.open_files import allow_open_files  # noqa: PLC0415
+    from noctaya_cli.local.inputs.open_files import allow_open_files  # noqa: PLC0415
     from noctaya_cli.local.replicas.child import base_environment  # noqa: PLC0415
 
     allow_open_files()  # first, since the gateway inherits the limit
@@ -239,7 +239,7 @@ def _start_gateway_early() -> "GatewayLauncher":
 
 def _print_dry_run(options: "RunOptions", *, path: str) -> None:
     """The summary goes to standard error, so that the manifests can be redirected. Raises OptionError."""
-    from noctaya_cli.local.dry_run import dry_run  # noqa: PLC0415
+    from noctaya_cli.local.start.dry_run import dry_run  # noqa: PLC0415
 
     result = dry_run(options, path=path)
     show(result.summary, err=True)

@@ -69,7 +69,7 @@ def service(
     noctaya service > ~/.config/systemd/user/noctaya.service
     noctaya service models.yaml --port 11434
     """
-    from noctaya_cli.local import units  # noqa: PLC0415
+    from noctaya_cli.local.start import units  # noqa: PLC0415
 
     words, chosen = arguments or [], ["--for", manager.value] if manager else []
     manager = manager or (Manager.LAUNCHD if sys.platform == "darwin" else Manager.SYSTEMD)

@@ -18,8 +18,8 @@ from noctaya_cli.cluster.access import connect, services_path
 from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError, NoCluster, NoKubeconfig
-from noctaya_cli.local.machine import replica_logs
-from noctaya_cli.local.runs import Run, read_runs
+from noctaya_cli.local.directory.machine import replica_logs
+from noctaya_cli.local.directory.runs import Run, read_runs
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.service_view import ServiceView, view_of
 

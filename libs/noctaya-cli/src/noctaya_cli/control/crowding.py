@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from noctaya_cli.local.runs import Needs
+from noctaya_cli.local.directory.runs import Needs
 from noctaya_cli.local.scaling.room import Holding, Limits, MachineRoom, Need, devices_of
 
 

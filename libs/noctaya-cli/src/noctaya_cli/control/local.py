@@ -16,9 +16,9 @@ from noctaya_api.keep import Keep, keep_of, time_text
 
 from noctaya_cli.errors import ClusterError, NotThere, Outdated
 from noctaya_cli.gateway_client import ACTIVITY, SERVICES, USAGE, GatewayClient, RunGateway
-from noctaya_cli.local.request_files import RequestFiles
-from noctaya_cli.local.reserve import disk_problem
-from noctaya_cli.local.runs import Run, RunningService, RunState, read_run
+from noctaya_cli.local.directory.request_files import RequestFiles
+from noctaya_cli.local.directory.reserve import disk_problem
+from noctaya_cli.local.directory.runs import Run, RunningService, RunState, read_run
 from noctaya_cli.text.words import listed
 from noctaya_cli.views.demand import GatewayNumbers, last_request
 from noctaya_cli.views.gateway_problems import with_numbers

@@ -10,7 +10,7 @@ from typing import Final
 from noctaya_service.keys.key_file import KeyLine
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.runs import RunState, read_runs
+from noctaya_cli.local.directory.runs import RunState, read_runs
 from noctaya_cli.models.file.editing import Editor, edit_file, locked, not_changed, replace_file, with_keys
 from noctaya_cli.models.file.key_file import content_of, with_key, without_key
 from noctaya_cli.models.file.reading import (

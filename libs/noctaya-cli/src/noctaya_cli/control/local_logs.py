@@ -12,9 +12,9 @@ from typing import Final
 from noctaya_api.keep import time_text
 
 from noctaya_cli.errors import ClusterError
-from noctaya_cli.local.machine import failed_log, replica_logs
+from noctaya_cli.local.directory.machine import failed_log, replica_logs
+from noctaya_cli.local.directory.runs import Run, read_run
 from noctaya_cli.local.replicas.log_tail import LogFollower
-from noctaya_cli.local.runs import Run, read_run
 
 INTERVAL: Final = 0.2
 

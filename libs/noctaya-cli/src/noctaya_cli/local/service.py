@@ -21,34 +21,34 @@ from noctaya_api.v1alpha1.llmservice_status import PrewarmStatus, StopState
 from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
 from noctaya_core.scaling.override import Override
 
-from noctaya_cli.local.events import EventKind, EventLog
-from noctaya_cli.local.examiner import Examiner
-from noctaya_cli.local.file_watch import FileWatch
+from noctaya_cli.local.apply.cache_exchange import Exchange
+from noctaya_cli.local.apply.examiner import Examiner
+from noctaya_cli.local.apply.supervision import Holds, Supervision
+from noctaya_cli.local.directory.gateway_files import GatewayFiles, asleep_notice, prewarm_notice, refusal
+from noctaya_cli.local.directory.machine import Machine, replica_logs
+from noctaya_cli.local.directory.request_files import RequestFiles
 from noctaya_cli.local.gateway.process import Gateway
-from noctaya_cli.local.gateway_files import GatewayFiles, asleep_notice, prewarm_notice, refusal
-from noctaya_cli.local.gateway_watch import GatewayWatch
-from noctaya_cli.local.machine import Machine, replica_logs
+from noctaya_cli.local.journal.events import EventKind, EventLog
+from noctaya_cli.local.journal.timeline import TimelineRecorder
+from noctaya_cli.local.judge.trouble import FailureWatch, Trouble
 from noctaya_cli.local.memory.watch import MemoryWatch
+from noctaya_cli.local.observe.file_watch import FileWatch
+from noctaya_cli.local.observe.gateway_watch import GatewayWatch
+from noctaya_cli.local.observe.processor import check_processor
 from noctaya_cli.local.plan.scaling_policy import Scaling
 from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
-from noctaya_cli.local.processor import check_processor
-from noctaya_cli.local.prompt_cache.exchange import Exchange
 from noctaya_cli.local.replicas.listeners import ListenerCheck
 from noctaya_cli.local.replicas.log_tail import bound_size
 from noctaya_cli.local.replicas.replica import ReplicaHost, ReplicaPhase
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
-from noctaya_cli.local.request_files import RequestFiles
+from noctaya_cli.local.report.sentences import describe_keep, remarks_on
+from noctaya_cli.local.report.status import Phase, ServiceStatus, classify_phase, prewarm_phase
+from noctaya_cli.local.report.usage import UsageRecorder
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.keda import Keda, scaler_client
 from noctaya_cli.local.scaling.overrides import OverrideClock, Stopper
 from noctaya_cli.local.scaling.preload import Preloadable
 from noctaya_cli.local.scaling.rotation import Rotation
-from noctaya_cli.local.sentences import describe_keep, remarks_on
-from noctaya_cli.local.status import Phase, ServiceStatus, classify_phase, prewarm_phase
-from noctaya_cli.local.supervision import Holds, Supervision
-from noctaya_cli.local.timeline import TimelineRecorder
-from noctaya_cli.local.trouble import FailureWatch, Trouble
-from noctaya_cli.local.usage import UsageRecorder
 
 LONGEST_REST: Final = 600.0
 """Seconds after which a service that rests looks again, since what is known of its memory may expire."""

@@ -22,22 +22,22 @@ from rich.console import Console
 from noctaya_cli.devices import host
 from noctaya_cli.errors import OptionError
 from noctaya_cli.fit.size import Capacity, Memory
-from noctaya_cli.local.device_watch import DeviceWatch
-from noctaya_cli.local.display.view import LiveView, PlainLines
-from noctaya_cli.local.events import RUN, EventFile, EventKind, EventLog
+from noctaya_cli.local.apply.cache_exchange import sweep_regularly
+from noctaya_cli.local.directory.machine import Machine, make_run_directory
+from noctaya_cli.local.directory.reserve import reserving
 from noctaya_cli.local.gateway.launcher import find_gateway
 from noctaya_cli.local.gateway.process import Gateway, make_gateway
-from noctaya_cli.local.machine import Machine, make_run_directory
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.inputs.snapshot import Snapshot, can_be_read_again, take_snapshot
+from noctaya_cli.local.journal.events import RUN, EventFile, EventKind, EventLog
+from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.memory.watch import MemoryWatch, make_reader, make_watch
-from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.engine_environment import write_engine_key
 from noctaya_cli.local.plan.gateway_plan import operations_address
 from noctaya_cli.local.plan.loading import check_standby_applies, make_plans, start_warnings
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, shared_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
-from noctaya_cli.local.prompt_cache.exchange import sweep_regularly
-from noctaya_cli.local.read_ahead import ReadAhead
 from noctaya_cli.local.reload.fleet import Fleet, Lookout
 from noctaya_cli.local.reload.new_files import NewFiles
 from noctaya_cli.local.reload.reloader import Reloader
@@ -45,14 +45,14 @@ from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
 from noctaya_cli.local.replicas.child import Spawn, base_environment, spawn_guarded
 from noctaya_cli.local.replicas.log_tail import LogFollower
 from noctaya_cli.local.replicas.probing import ProbeClient
-from noctaya_cli.local.reserve import reserving
-from noctaya_cli.local.run_file import RunFile
+from noctaya_cli.local.report.display import LiveView, PlainLines
+from noctaya_cli.local.report.run_file import RunFile
+from noctaya_cli.local.report.usage import saving_recorder
 from noctaya_cli.local.scaling.preload import Preloader
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.local.service import LocalService
-from noctaya_cli.local.snapshot import Snapshot, can_be_read_again, take_snapshot
-from noctaya_cli.local.timeline import TimelineRecorder
-from noctaya_cli.local.usage import saving_recorder
+from noctaya_cli.local.start.device_watch import DeviceWatch
+from noctaya_cli.local.weights.read_ahead import ReadAhead
 from noctaya_cli.planner.standby import HOST_SHARE
 from noctaya_cli.state import how_to_move, state_directory
 from noctaya_cli.text.sizes import size_text

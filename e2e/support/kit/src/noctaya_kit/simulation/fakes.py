@@ -6,7 +6,7 @@ import signal
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.plan.probes import Probe
 from noctaya_cli.local.replicas.child import CommandFailed, Exit

@@ -6,7 +6,7 @@ from functools import partial
 from pathlib import Path
 
 from noctaya_cli.devices.host import HostMemory
-from noctaya_cli.local.events import EventKind, EventLog
+from noctaya_cli.local.journal.events import EventKind, EventLog
 from noctaya_cli.local.memory.experience import Store
 from noctaya_cli.local.memory.gauge import Gauge
 from noctaya_cli.local.memory.reading import Reading, Usage

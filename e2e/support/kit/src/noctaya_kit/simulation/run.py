@@ -12,7 +12,7 @@ from typing import Any
 from noctaya_api.gateway_services import ListedReplica, ListedService, ServiceState
 from noctaya_api.messages.turns import Activity, TurnNotice
 from noctaya_cli.fit.size import Capacity, Memory, Size
-from noctaya_cli.local.events import Event, EventKind, EventLog
+from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, TurnPolicy

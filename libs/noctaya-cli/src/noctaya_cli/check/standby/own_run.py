@@ -13,8 +13,8 @@ from typing import Final
 
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError
+from noctaya_cli.local.directory.runs import read_runs
 from noctaya_cli.local.replicas.child import GuardedChild, spawn_guarded
-from noctaya_cli.local.runs import read_runs
 
 INTERVAL: Final = 0.1
 STOP_TIMEOUT: Final = 60.0

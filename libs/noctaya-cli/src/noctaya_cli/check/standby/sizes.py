@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from noctaya_cli.local.directory.runs import RunState
 from noctaya_cli.local.memory.experience import MARGIN
-from noctaya_cli.local.runs import RunState
 from noctaya_cli.text.sizes import MIB, size_text
 from noctaya_cli.text.table import draw_table
 

@@ -19,13 +19,18 @@ from rich.text import Text
 
 from noctaya_cli.control.file.following import command_for, runs_of, wait_for_runs
 from noctaya_cli.errors import ModelUnavailable, OptionError
+from noctaya_cli.local.directory.runs import Run
 from noctaya_cli.local.plan.loading import hold_weights
 from noctaya_cli.local.plan.service_plan import Download, ServicePlan
-from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
-from noctaya_cli.local.runs import Run
-from noctaya_cli.local.sentences import describe_progress
-from noctaya_cli.local.weights import DownloadProgress, describe_location, fetch_weights, is_complete
+from noctaya_cli.local.report.sentences import describe_progress
+from noctaya_cli.local.start.preparation import plan_entry
+from noctaya_cli.local.weights.downloads import (
+    DownloadProgress,
+    describe_location,
+    fetch_weights,
+    is_complete,
+)
 from noctaya_cli.models.file.editing import Editor, with_model
 from noctaya_cli.models.file.reading import Entry, ModelsFile, path_in, too_like
 from noctaya_cli.models.file.sources import resolve_source

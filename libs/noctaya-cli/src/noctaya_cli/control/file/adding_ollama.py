@@ -16,8 +16,8 @@ from noctaya_cli.control.file.adding import report_runs, with_absolute_paths
 from noctaya_cli.control.file.following import runs_of
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
+from noctaya_cli.local.start.preparation import plan_entry
 from noctaya_cli.models.file.editing import Editor
 from noctaya_cli.models.file.reading import Entry, ModelsFile, too_like
 from noctaya_cli.models.file.splicing import with_new_fields

@@ -20,7 +20,7 @@ from pydantic import ValidationError
 from noctaya_cli.control.file.adding import check_name
 from noctaya_cli.control.file.following import command_for, wait_for_runs
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.runs import Run
+from noctaya_cli.local.directory.runs import Run
 from noctaya_cli.models.file.editing import Editor
 from noctaya_cli.models.file.fields import RemoteFields
 from noctaya_cli.models.file.reading import ModelsFile, read_models_file

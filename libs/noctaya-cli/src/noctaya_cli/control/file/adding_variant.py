@@ -24,12 +24,12 @@ from noctaya_cli.control.file.adding import (
 from noctaya_cli.control.file.following import command_for, wait_for_runs
 from noctaya_cli.errors import IsAdapter, ModelUnavailable, OptionError
 from noctaya_cli.local.adapters.agent import bring_adapter, keeping_adapters
+from noctaya_cli.local.directory.runs import Run
 from noctaya_cli.local.plan.loading import hold_weights
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.preparation import plan_entry
 from noctaya_cli.local.replicas.child import base_environment
-from noctaya_cli.local.runs import Run
-from noctaya_cli.local.weights import is_complete
+from noctaya_cli.local.start.preparation import plan_entry
+from noctaya_cli.local.weights.downloads import is_complete
 from noctaya_cli.machine.builds import lacks_bitsandbytes
 from noctaya_cli.models.bases import (
     base_doubt,

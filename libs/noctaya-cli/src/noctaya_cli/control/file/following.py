@@ -12,7 +12,7 @@ from typing import Final
 from noctaya_service.text.labels import distinct_label
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.runs import Run, read_runs
+from noctaya_cli.local.directory.runs import Run, read_runs
 from noctaya_cli.models.file.reading import ModelsFile, default_path, read_models_file
 from noctaya_cli.models.file.sources import EntryModels, Located, former_names
 from noctaya_cli.models.naming import name_meant

@@ -10,8 +10,8 @@ from rich.filesize import decimal
 
 from noctaya_cli.control.file.following import wait_for_runs
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.directory.runs import Run
 from noctaya_cli.local.prompt_cache import folders
-from noctaya_cli.local.runs import Run
 from noctaya_cli.models.file.editing import edit_file, without_model, without_variant
 from noctaya_cli.models.file.reading import Entry, ModelsFile
 from noctaya_cli.models.file.remote import RemoteEntry

@@ -13,7 +13,7 @@ from noctaya_api.messages.adapters import AdapterOrder, AdapterReport, AdapterRe
 from noctaya_cli.local.adapters.folders import Folders
 from noctaya_cli.local.plan.service_plan import AdapterBase, ServicePlan
 from noctaya_cli.local.replicas.child import CommandFailed, spawn_guarded
-from noctaya_cli.local.weights import agent_variables, supervised
+from noctaya_cli.local.weights.downloads import agent_variables, supervised
 from noctaya_cli.models.on_disk.hub_cache import find_hub_cache
 from noctaya_cli.weights.inspection import AGENT_COMMAND, agent_failure
 from noctaya_cli.weights.weights_cache import hold

@@ -6,7 +6,7 @@ from typing import Final
 
 from noctaya_api.v1alpha1.llmservice_variants import VariantState, VariantStatus
 
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 
 _MOST: Final = 5
 """Names in a line, and lines of one kind."""

@@ -19,7 +19,7 @@ from noctaya_service.process.threads import in_daemon_thread
 from noctaya_cli.local.adapters.agent import Results, bring_adapters
 from noctaya_cli.local.adapters.folders import Folders, variant_of
 from noctaya_cli.local.adapters.verdicts import Judged, VerdictFile
-from noctaya_cli.local.file_watch import SETTLE_TIME
+from noctaya_cli.local.observe.file_watch import SETTLE_TIME
 from noctaya_cli.local.plan.service_plan import AdapterBase, ServicePlan
 from noctaya_cli.models.on_disk.model_files import AdapterFiles, read_adapter_files
 from noctaya_cli.models.on_disk.mounts import PLAN_SECONDS, MountHangs, hung_paths

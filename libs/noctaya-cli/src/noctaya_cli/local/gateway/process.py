@@ -24,8 +24,8 @@ from noctaya_service.externalscaler.client import ExternalScalerClient
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.gateway_client import ACTIVATIONS, ACTIVITY, SERVICES, Page
-from noctaya_cli.local.events import RUN, EventKind, EventLog
-from noctaya_cli.local.machine import Machine, write_atomically
+from noctaya_cli.local.directory.machine import Machine, write_atomically
+from noctaya_cli.local.journal.events import RUN, EventKind, EventLog
 from noctaya_cli.local.plan.gateway_plan import (
     Route,
     address,
@@ -42,7 +42,7 @@ from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.replicas.log_tail import LogFollower, bound_size, last_line
 from noctaya_cli.local.replicas.probing import ProbeFailed, connect
 from noctaya_cli.local.replicas.replica import Replica, ReplicaHost, ReplicaPhase
-from noctaya_cli.local.usage import usage_settings
+from noctaya_cli.local.report.usage import usage_settings
 
 T = TypeVar("T")
 

@@ -13,8 +13,8 @@ from noctaya_core.manifests.loading import Manifests, load_manifests
 from noctaya_cli.errors import ModelUnavailable, OptionError
 from noctaya_cli.local.given.commands import Commands
 from noctaya_cli.local.given.target import MachineReader
-from noctaya_cli.local.open_files import check_open_files
-from noctaya_cli.local.options import RunOptions, with_edited_keys
+from noctaya_cli.local.inputs.open_files import check_open_files
+from noctaya_cli.local.inputs.options import RunOptions, with_edited_keys
 from noctaya_cli.models.file.reading import Entry, ModelsFile, read_models_file, settings_here
 from noctaya_cli.models.file.remote import RemoteEntry, read_remote_key
 from noctaya_cli.models.file.sources import EntryModels, Located, former_names

@@ -16,8 +16,8 @@ from noctaya_cli.errors import OptionError
 from noctaya_cli.fit.estimate import SHARED_SHARE
 from noctaya_cli.fit.size import Capacity, Demand, Memory, Size
 from noctaya_cli.local.given.own_engines import own_engines
-from noctaya_cli.local.manifest_cards import manifest_binding
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.manifest_cards import manifest_binding
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.machine.binding import CardFinder
 from noctaya_cli.machine.builds import installed_families
 from noctaya_cli.machine.hardware import Hardware

@@ -16,7 +16,7 @@ from typing import Final
 from pydantic import TypeAdapter, ValidationError
 
 from noctaya_cli.fit.size import Capacity, Size
-from noctaya_cli.local.machine import write_atomically
+from noctaya_cli.local.directory.machine import write_atomically
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.models.on_disk.mounts import named_paths, read_briefly
 

@@ -15,11 +15,11 @@ from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.devices.host import HOST_MEMORY_VARIABLE
 from noctaya_cli.fit.size import Capacity, Memory, Size
-from noctaya_cli.local.events import EventLog
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.journal.events import EventLog
 from noctaya_cli.local.memory.experience import Store, foreign_use
 from noctaya_cli.local.memory.gauge import EngineProcess, Gauge, RunParts
 from noctaya_cli.local.memory.reading import Reader, Reading, Usage
-from noctaya_cli.local.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation

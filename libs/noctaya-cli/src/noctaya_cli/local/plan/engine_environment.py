@@ -18,7 +18,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_core.engine.families import FAMILIES, EngineTraits
 from noctaya_core.engine.options import options as flags_of
 
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.text.notes import Note, warning
 

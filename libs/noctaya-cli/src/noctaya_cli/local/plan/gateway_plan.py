@@ -22,7 +22,7 @@ from noctaya_core.remote_models import remote_document
 from noctaya_service.process.listen import parse_listen
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.engine_environment import engine_key_file
 from noctaya_cli.local.plan.ports import LOOPBACK, PortPool, check_free
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes

@@ -15,11 +15,12 @@ from noctaya_core.manifests.loading import Manifests, load_manifests, printable
 
 from noctaya_cli.devices.visibility import VARIABLES
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.manifest_cards import manifest_binding
-from noctaya_cli.local.open_files import check_open_files
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.manifest_cards import manifest_binding
+from noctaya_cli.local.inputs.open_files import check_open_files
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.cards import counted_on, with_binding
 from noctaya_cli.local.plan.commands import plan_command
+from noctaya_cli.local.plan.disk_cache import with_disk_cache
 from noctaya_cli.local.plan.engine_environment import (
     has_own_key,
     inherits_key,
@@ -36,7 +37,6 @@ from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import fallback_warnings
 from noctaya_cli.local.plan.threads import with_thread_limit
 from noctaya_cli.local.plan.variants import check_variant_names
-from noctaya_cli.local.prompt_cache.support import with_disk_cache
 from noctaya_cli.machine.builds import device_names, version_text
 from noctaya_cli.machine.hardware import describe_shortage
 from noctaya_cli.manifests.rendering import PlanError, resolve_runtime

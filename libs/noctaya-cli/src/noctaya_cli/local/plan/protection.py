@@ -9,7 +9,7 @@ from noctaya_api import names
 from noctaya_core.manifests.loading import Manifests
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.manifests.shared_gateway import missed_keys
 from noctaya_cli.models.file.key_file import content_of, keys_in

@@ -16,7 +16,7 @@ from noctaya_core.gateway_environment import optional_environment
 from noctaya_core.manifests.loading import Manifests, printable
 from noctaya_core.remote_models import fallback_problem, remote_problems
 
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.planning import locate_key
 from noctaya_cli.local.plan.provisions import Provisions
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy

@@ -7,7 +7,7 @@ from typing import Final
 from noctaya_api.v1alpha1.vendor import Vendor
 
 from noctaya_cli.fit.size import Capacity, Demand, fill, pack
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.text.sizes import size_text
 

@@ -3,10 +3,10 @@
 import time
 from typing import Final
 
-from noctaya_cli.local.events import EventKind, EventLog
+from noctaya_cli.local.journal.events import EventKind, EventLog
 from noctaya_cli.local.plan.service_plan import Download, ServicePlan
-from noctaya_cli.local.sentences import describe_progress
-from noctaya_cli.local.weights import Transfer, describe_location
+from noctaya_cli.local.report.sentences import describe_progress
+from noctaya_cli.local.weights.downloads import Transfer, describe_location
 
 PROGRESS_INTERVAL: Final = 10.0
 """Seconds between two events about the progress of one download."""

@@ -13,12 +13,12 @@ from noctaya_core.turns import Obstacle
 from noctaya_core.update.failure import FINAL_CRASHES, PROBE_FAILED, SILENT, Failure, describe_finding
 from noctaya_core.update.states import Seen
 
-from noctaya_cli.local import trouble
+from noctaya_cli.local.judge import trouble
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
+from noctaya_cli.local.report.status import failure_fields
 from noctaya_cli.local.service import LocalService
-from noctaya_cli.local.status import failure_fields
 
 ANSWER_LIMIT: Final = 600.0
 """The most seconds from ready to the probe's answer. It must end before the gateway lifts its bar."""

@@ -13,22 +13,22 @@ from noctaya_api import names
 from noctaya_api.keep import Keep
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.events import RUN, Event, EventKind, EventLog, note_event
+from noctaya_cli.local.directory.request_files import asked_services
+from noctaya_cli.local.directory.runs import RunningRemote
 from noctaya_cli.local.gateway.process import Gateway
-from noctaya_cli.local.gateway_watch import STATS_INTERVAL
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.journal.events import RUN, Event, EventKind, EventLog, note_event
+from noctaya_cli.local.observe.gateway_watch import STATS_INTERVAL
 from noctaya_cli.local.plan.gateway_plan import Route, left_out_route
 from noctaya_cli.local.plan.loading import aliases_by_target, hold_weights
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, display_host, own_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.slot import Slot, SlotHost
-from noctaya_cli.local.request_files import asked_services
-from noctaya_cli.local.runs import RunningRemote
+from noctaya_cli.local.report.sentences import curl_line
+from noctaya_cli.local.report.status import ServiceStatus
 from noctaya_cli.local.scaling.preload import Preloadable
-from noctaya_cli.local.sentences import curl_line
 from noctaya_cli.local.service import LocalService
-from noctaya_cli.local.status import ServiceStatus
-from noctaya_cli.local.weights import DownloadProgress, Downloads
+from noctaya_cli.local.weights.downloads import DownloadProgress, Downloads
 from noctaya_cli.models.on_disk.model_files import ModelFiles
 from noctaya_cli.weights.weights_cache import release_others
 

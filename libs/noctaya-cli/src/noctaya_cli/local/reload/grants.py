@@ -24,14 +24,14 @@ from noctaya_service.text.yaml_documents import YamlError, read_documents
 from pydantic import ValidationError
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.inputs.snapshot import Snapshot
 from noctaya_cli.local.reload.stated_access import (
     StatedAccess,
     access_of_entries,
     access_of_manifests,
     words_of,
 )
-from noctaya_cli.local.snapshot import Snapshot
 from noctaya_cli.manifests.shared_gateway import behind_gateways, served_by
 from noctaya_cli.models.file.fields import RemoteFields
 from noctaya_cli.models.file.reading import NO_KEYS, path_in, read_file_text, read_parts, typed_value

@@ -3,11 +3,11 @@
 import asyncio
 from collections.abc import Mapping
 
-from noctaya_cli.local.events import Event, EventKind, EventLog
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.inputs.snapshot import can_be_read_again
+from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.reload.fleet import Fleet
 from noctaya_cli.local.reload.reloader import Reloader
-from noctaya_cli.local.snapshot import can_be_read_again
 from noctaya_cli.models.on_disk.model_files import ModelFiles
 
 

@@ -17,8 +17,9 @@ from noctaya_core.manifests.loading import ManifestError
 from noctaya_service.process.threads import in_daemon_thread
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.events import RUN, EventKind, EventLog
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.inputs.snapshot import Snapshot, can_be_read_again, take_snapshot
+from noctaya_cli.local.journal.events import RUN, EventKind, EventLog
 from noctaya_cli.local.plan.gateway_plan import access_log, longest_drain
 from noctaya_cli.local.plan.loading import start_warnings
 from noctaya_cli.local.plan.ports import PortUnavailable
@@ -26,7 +27,6 @@ from noctaya_cli.local.plan.protection import KeyHistory
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.grants import Grants, read_file_grants, read_manifest_grants
 from noctaya_cli.local.reload.withdrawal import is_read, still_sent, withdraw, withdrawn_access
-from noctaya_cli.local.snapshot import Snapshot, can_be_read_again, take_snapshot
 from noctaya_cli.models.file.remote import is_loopback
 
 POLL_INTERVAL = 0.25

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from noctaya_api.messages.variants import VariantTable
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
-from noctaya_cli.local.events import EventKind, EventLog, note_event
+from noctaya_cli.local.journal.events import EventKind, EventLog, note_event
 from noctaya_cli.local.plan.remote import without_fallback
 from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
 from noctaya_cli.local.reload.download_log import DownloadLog
@@ -16,9 +16,9 @@ from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
 from noctaya_cli.local.reload.slot_state import Goal, SlotState, Weights
 from noctaya_cli.local.reload.update import Update
 from noctaya_cli.local.reload.variants import Variants
+from noctaya_cli.local.report.status import Phase, ServiceStatus
 from noctaya_cli.local.service import LocalService
-from noctaya_cli.local.status import Phase, ServiceStatus
-from noctaya_cli.local.weights import Downloads, Transfer
+from noctaya_cli.local.weights.downloads import Downloads, Transfer
 from noctaya_cli.models.on_disk.model_files import ModelFiles, as_known
 
 INTERRUPTED = "noctaya run was stopped, and resumes the download when it is started again"

@@ -25,7 +25,7 @@ from noctaya_core.update.states import (
     with_outcome,
 )
 
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.evidence import Try
 from noctaya_cli.local.reload.reloader import with_engine_of

@@ -16,14 +16,14 @@ from noctaya_core.variants import AdapterResult, Engines, report_variants, wante
 from noctaya_cli.local.adapters.folders import variant_of
 from noctaya_cli.local.adapters.lines import describe_changes
 from noctaya_cli.local.adapters.stock import Stock
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.variants import with_adapters
 from noctaya_cli.local.reload.adapter_starts import AdapterStarts
 from noctaya_cli.local.replicas.replica import Replica
+from noctaya_cli.local.report.status import VariantFields, variant_fields
 from noctaya_cli.local.service import LocalService
-from noctaya_cli.local.status import VariantFields, variant_fields
-from noctaya_cli.local.weights import Downloads
+from noctaya_cli.local.weights.downloads import Downloads
 
 LOG_DELAY: Final = 2.0
 """Seconds for which changes are gathered for the log."""

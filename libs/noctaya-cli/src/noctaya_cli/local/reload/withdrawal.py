@@ -13,7 +13,7 @@ from typing import Final
 from noctaya_api import names
 from noctaya_api.aliases import Targets
 
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.loading import aliases_by_target
 from noctaya_cli.local.plan.remote import with_fallbacks, without_fallback
 from noctaya_cli.local.plan.service_plan import ServicePlan

@@ -23,7 +23,7 @@ from noctaya_api.messages.prompt_cache import SAVE_SECONDS
 from noctaya_core.examination import Case
 
 from noctaya_cli.devices.host import oom_kills
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.probes import Health
 from noctaya_cli.local.plan.service_plan import ContainerPlan

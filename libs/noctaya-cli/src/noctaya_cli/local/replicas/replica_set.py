@@ -13,7 +13,7 @@ from typing import Protocol
 from noctaya_api.gateway_services import ListedReplica, ListedService
 from noctaya_core.scaling.stop_order import Loss, loss_of
 
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.plan.service_plan import ContainerPlan
 from noctaya_cli.local.replicas.accelerators import Share

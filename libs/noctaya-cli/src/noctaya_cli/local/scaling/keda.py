@@ -14,7 +14,7 @@ import grpc
 from noctaya_api.names import SCALER_METADATA_METRIC_NAME, SCALER_METADATA_TARGET_VALUE, SCALER_METRIC
 from noctaya_service.externalscaler.client import ExternalScalerClient
 
-from noctaya_cli.local.events import EventKind
+from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.scaling_policy import Scaling
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.backoff import ReconnectBackoff

@@ -17,8 +17,8 @@ from noctaya_core.scaling.schedules import Window
 from noctaya_core.turns import Turn
 from noctaya_core.turns.messages import turn_id, yielding_notice
 
+from noctaya_cli.local.directory.request_files import DRAIN, NOW, UNLOAD, RequestFiles
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
-from noctaya_cli.local.request_files import DRAIN, NOW, UNLOAD, RequestFiles
 from noctaya_cli.local.scaling.room import HERE, RESOURCE
 
 STEP_INTERVAL: Final = 0.05

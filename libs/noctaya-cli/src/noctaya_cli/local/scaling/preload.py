@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from noctaya_cli.local.events import RUN, EventKind, EventLog
+from noctaya_cli.local.journal.events import RUN, EventKind, EventLog
 from noctaya_cli.local.plan.scaling_policy import Scaling
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_cli.local.scaling.claim import Claim

@@ -20,11 +20,11 @@ from noctaya_core.turns.history import History
 from noctaya_core.turns.messages import describe_turn, describe_wait
 
 from noctaya_cli.fit.size import Capacity, Memory, Size
-from noctaya_cli.local.events import EventKind, EventLog
+from noctaya_cli.local.directory.runs import Needs
+from noctaya_cli.local.journal.events import EventKind, EventLog
 from noctaya_cli.local.plan.service_plan import TurnPolicy
 from noctaya_cli.local.replicas.accelerators import Accelerators, Share
 from noctaya_cli.local.replicas.replica import Replica
-from noctaya_cli.local.runs import Needs
 from noctaya_cli.local.scaling.claim import Cause, Claim
 from noctaya_cli.local.scaling.room import Limits, MachineRoom, device_name
 from noctaya_cli.views.memory import RAM, DeviceMemory, Holder

@@ -16,7 +16,7 @@ from typing import Final
 
 from noctaya_api.keep import Keep, parse_keep
 
-from noctaya_cli.local.machine import write_atomically
+from noctaya_cli.local.directory.machine import write_atomically
 
 DRAIN: Final = "drain"
 NOW: Final = "now"

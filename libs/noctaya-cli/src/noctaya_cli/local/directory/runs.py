@@ -13,7 +13,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from pydantic import BaseModel, ConfigDict
 
 from noctaya_cli.fit.size import Capacity, Size
-from noctaya_cli.local.machine import is_running
+from noctaya_cli.local.directory.machine import is_running
 from noctaya_cli.state import state_directory
 from noctaya_cli.views.demand import GatewayNumbers, Line
 from noctaya_cli.views.gateway_problems import with_numbers

@@ -17,17 +17,17 @@ from noctaya_core.manifests.loading import ManifestError, Manifests, load_manife
 
 from noctaya_cli.devices.host import host_memory
 from noctaya_cli.errors import PER_MODEL, IsAdapter, OptionError
+from noctaya_cli.local.directory.runs import read_runs
 from noctaya_cli.local.given.adapters import on_their_bases
 from noctaya_cli.local.given.arguments import locate_arguments
 from noctaya_cli.local.given.lineup import Lineup, warnings_here, with_named_files
 from noctaya_cli.local.given.target import MachineReader, capacity_of
-from noctaya_cli.local.options import RunOptions, check_key_file
+from noctaya_cli.local.inputs.options import RunOptions, check_key_file
+from noctaya_cli.local.inputs.snapshot import take_snapshot
 from noctaya_cli.local.plan.engine_environment import new_engine_key
 from noctaya_cli.local.plan.loading import plan_run
 from noctaya_cli.local.plan.remote import FALLBACK
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.runs import read_runs
-from noctaya_cli.local.snapshot import take_snapshot
 from noctaya_cli.machine.binding import CardFinder
 from noctaya_cli.machine.hardware import Hardware, detect_hardware
 from noctaya_cli.machine.own_builds import builds_in

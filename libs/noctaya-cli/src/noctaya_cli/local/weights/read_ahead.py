@@ -15,7 +15,7 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_core.read_ahead.reader import free_memory, read_ahead
 from noctaya_core.turns import Obstacle
 
-from noctaya_cli.local.events import Event, EventKind, EventLog
+from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.plan.loaded_files import loaded_files
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.replica import ReplicaPhase

@@ -13,7 +13,7 @@ from enum import StrEnum
 from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.v1alpha1.llmservice_status import RECENT_ACTIVATIONS
 
-from noctaya_cli.local.events import Event, EventKind
+from noctaya_cli.local.journal.events import Event, EventKind
 
 
 class Mark(StrEnum):

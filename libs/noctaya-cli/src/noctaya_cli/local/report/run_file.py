@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_cli.local.machine import ControlFile
-from noctaya_cli.local.runs import FILE, RunState, born
-from noctaya_cli.local.status import ServiceStatus
+from noctaya_cli.local.directory.machine import ControlFile
+from noctaya_cli.local.directory.runs import FILE, RunState, born
+from noctaya_cli.local.report.status import ServiceStatus
 
 INTERVAL: Final = 0.25
 """Seconds between two looks for something new to write."""

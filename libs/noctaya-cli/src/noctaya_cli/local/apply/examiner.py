@@ -19,14 +19,14 @@ from noctaya_core import replacement
 from noctaya_core.engine.errors import log_excerpt
 from noctaya_core.examination import Case, Standing, examine, symptoms_that_count, to_close
 
-from noctaya_cli.local.events import EventKind, EventLog
-from noctaya_cli.local.gateway_files import GatewayFiles
-from noctaya_cli.local.machine import Machine, failed_log
+from noctaya_cli.local.directory.gateway_files import GatewayFiles
+from noctaya_cli.local.directory.machine import Machine, failed_log
+from noctaya_cli.local.journal.events import EventKind, EventLog
+from noctaya_cli.local.judge.trouble import keep_output
 from noctaya_cli.local.memory.gauge import Gauge
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
-from noctaya_cli.local.trouble import keep_output
 
 _KEEPS_FAILING: Final = "each new engine has stopped answering, so the next one starts after a pause"
 

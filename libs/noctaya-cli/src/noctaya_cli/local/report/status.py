@@ -36,14 +36,14 @@ from noctaya_service.demand.need import LOAD
 from pydantic.alias_generators import to_camel
 
 from noctaya_cli.fit.size import Size
-from noctaya_cli.local.events import Event, EventKind
-from noctaya_cli.local.gateway_files import prewarm_failure
+from noctaya_cli.local.directory.gateway_files import prewarm_failure
+from noctaya_cli.local.directory.runs import Needs, RunningService
+from noctaya_cli.local.journal.events import Event, EventKind
+from noctaya_cli.local.journal.timeline import Activation, Mark
+from noctaya_cli.local.judge.trouble import Failure, Trouble
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
-from noctaya_cli.local.runs import Needs, RunningService
-from noctaya_cli.local.sentences import describe
-from noctaya_cli.local.timeline import Activation, Mark
-from noctaya_cli.local.trouble import Failure, Trouble
+from noctaya_cli.local.report.sentences import describe
 from noctaya_cli.text.flags import public_flags
 from noctaya_cli.text.notes import shortage_annotation
 from noctaya_cli.views.demand import GatewayNumbers, Line

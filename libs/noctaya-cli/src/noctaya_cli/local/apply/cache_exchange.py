@@ -13,12 +13,12 @@ from typing import Final
 from noctaya_api.messages.prompt_cache import RECORD_SUFFIX, SAVING_SUFFIX, UNSAVED_SUFFIX, EngineRecord
 from noctaya_service.process.threads import in_daemon_thread
 
-from noctaya_cli.local.machine import write_atomically
+from noctaya_cli.local.directory.machine import write_atomically
+from noctaya_cli.local.plan.disk_cache import SAVE_PATH
 from noctaya_cli.local.plan.gateway_plan import exchange_folder
 from noctaya_cli.local.plan.service_plan import ContainerPlan, DiskCache, ServicePlan
 from noctaya_cli.local.prompt_cache import folders
 from noctaya_cli.local.prompt_cache.fingerprint import Fingerprint, UnknownBuild, take_fingerprint
-from noctaya_cli.local.prompt_cache.support import SAVE_PATH
 
 LOOK_SECONDS: Final = 10.0
 """The deadline for a look at an engine's files."""

@@ -9,13 +9,13 @@ from collections.abc import Callable, Sequence
 from noctaya_api.gateway_services import ListedService, ListedStandby
 from noctaya_api.messages.standby import SupervisorState
 
-from noctaya_cli.local.events import EventKind, EventLog
 from noctaya_cli.local.gateway.process import Gateway
+from noctaya_cli.local.journal.events import EventKind, EventLog
+from noctaya_cli.local.journal.timeline import TimelineRecorder
+from noctaya_cli.local.judge.trouble import Failure, Trouble, find_trouble, gateway_trouble
 from noctaya_cli.local.replicas.freeze import Signs, read_load
 from noctaya_cli.local.replicas.replica import Replica
-from noctaya_cli.local.sentences import describe_wake
-from noctaya_cli.local.timeline import TimelineRecorder
-from noctaya_cli.local.trouble import Failure, Trouble, find_trouble, gateway_trouble
+from noctaya_cli.local.report.sentences import describe_wake
 from noctaya_cli.views.gateway_problems import failed_fallback
 
 STATS_INTERVAL = 0.5

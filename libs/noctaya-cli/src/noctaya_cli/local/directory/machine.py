@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from noctaya_cli.local.reserve import NO_ROOM, refill, release, reserve_for
+from noctaya_cli.local.directory.reserve import NO_ROOM, refill, release, reserve_for
 
 if TYPE_CHECKING:  # `noctaya status` reads the files of runs, and does without half a second of imports
     from noctaya_cli.local.plan.ports import PortPool

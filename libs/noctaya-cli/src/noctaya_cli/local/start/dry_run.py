@@ -10,7 +10,7 @@ from noctaya_api.v1alpha1.base import KubeModel
 from noctaya_core.manifests.loading import ManifestError, Manifests, load_manifests
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.loading import check_standby_applies, plan_run, start_warnings, volumes_of
 from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
 from noctaya_cli.models.naming import unique_name

@@ -15,11 +15,11 @@ from rich.console import Console, ConsoleOptions, Group, RenderableType, RenderR
 from rich.live import Live
 from rich.text import Text
 
-from noctaya_cli.local.events import Event, EventKind
-from noctaya_cli.local.sentences import describe_in_lines, progress_parts
-from noctaya_cli.local.status import ServiceStatus, record_of
-from noctaya_cli.local.timeline import Activation, TimelineRecorder
-from noctaya_cli.local.weights import DownloadProgress
+from noctaya_cli.local.journal.events import Event, EventKind
+from noctaya_cli.local.journal.timeline import Activation, TimelineRecorder
+from noctaya_cli.local.report.sentences import describe_in_lines, progress_parts
+from noctaya_cli.local.report.status import ServiceStatus, record_of
+from noctaya_cli.local.weights.downloads import DownloadProgress
 from noctaya_cli.text.terminal import plain
 from noctaya_cli.views.memory import DeviceMemory, draw_memory
 from noctaya_cli.views.service_view import ServiceView

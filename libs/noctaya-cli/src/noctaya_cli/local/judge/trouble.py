@@ -18,12 +18,12 @@ from noctaya_core.engine.families import FAMILIES
 from noctaya_core.examination import Standing
 from noctaya_core.replacement import UNANSWERED_AFTER, describe_case, reason_of
 
-from noctaya_cli.local.events import EventKind
-from noctaya_cli.local.machine import failed_log, write_atomically
+from noctaya_cli.local.directory.machine import failed_log, write_atomically
+from noctaya_cli.local.journal.events import EventKind
+from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.replicas.log_tail import read_end
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
-from noctaya_cli.local.timeline import TimelineRecorder
 from noctaya_cli.views.remedies import REPLICA_FAILED, RUN_UNRESPONSIVE
 from noctaya_cli.views.waterfall import age
 

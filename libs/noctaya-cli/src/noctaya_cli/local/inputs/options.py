@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from noctaya_api.v1alpha1.vendor import Vendor
 
     from noctaya_cli.fit.size import Capacity
-    from noctaya_cli.local.snapshot import Snapshot
+    from noctaya_cli.local.inputs.snapshot import Snapshot
     from noctaya_cli.machine.binding import CardFinder
     from noctaya_cli.models.file.reading import ModelsFile
     from noctaya_cli.models.file.remote import RemoteEntry

@@ -32,12 +32,12 @@ from noctaya_service.usage.ledger import (
 )
 from noctaya_service.usage.writer import UsageWriter
 
-from noctaya_cli.local.events import RUN, EventKind, EventLog
+from noctaya_cli.local.journal.events import RUN, EventKind, EventLog
+from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
-from noctaya_cli.local.timeline import TimelineRecorder
 
 BUSY_INTERVAL: Final = timedelta(seconds=5)
 """Time between two entries of busy time while requests go on."""

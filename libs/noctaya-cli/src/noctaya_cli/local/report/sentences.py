@@ -9,9 +9,9 @@ from noctaya_core.engine.settings import CommandLine
 from noctaya_core.engine.tasks import stated_task
 from rich.filesize import decimal
 
-from noctaya_cli.local.events import Event, EventKind, note_event
+from noctaya_cli.local.journal.events import Event, EventKind, note_event
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.weights import DownloadProgress
+from noctaya_cli.local.weights.downloads import DownloadProgress
 from noctaya_cli.text.first_request import curl_arguments, listing_arguments
 from noctaya_cli.text.notes import DRY_RUN_ONLY
 from noctaya_cli.views.origin import Origin

@@ -12,15 +12,15 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.description import Build, Device
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.events import Event, EventKind
 from noctaya_cli.local.given.lineup import Lineup
-from noctaya_cli.local.options import RunOptions
+from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.journal.events import Event, EventKind
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.preparation import on_hardware
 from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.scaling.claim import Claim
 from noctaya_cli.local.scaling.rotation import Rotation
+from noctaya_cli.local.start.preparation import on_hardware
 from noctaya_cli.machine.builds import is_replaced
 from noctaya_cli.machine.hardware import accelerator_signs
 from noctaya_cli.text.sizes import GIB

@@ -23,13 +23,13 @@ from noctaya_core.standby.engines import DEVICES
 from noctaya_core.standby.plan import hold_arguments, hold_wait, policy, supervisor_arguments
 
 from noctaya_cli.devices.visibility import VARIABLES
-from noctaya_cli.local.machine import ControlFile, Machine
+from noctaya_cli.local.directory.machine import ControlFile, Machine
+from noctaya_cli.local.directory.request_files import RequestFiles
 from noctaya_cli.local.plan.gateway_plan import token_file
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.scaling_policy import Scaling
 from noctaya_cli.local.plan.service_plan import ContainerPlan, ServicePlan, StandbyPlan
-from noctaya_cli.local.request_files import RequestFiles
 from noctaya_cli.local.scaling.room import Portion
 from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.models.on_disk.mounts import MountHangs, read_briefly

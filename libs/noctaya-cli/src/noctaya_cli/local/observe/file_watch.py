@@ -14,11 +14,11 @@ from typing import Final
 
 from noctaya_service.process.threads import in_daemon_thread
 
-from noctaya_cli.local.gateway_files import FILES_INCOMPLETE, files_notice
+from noctaya_cli.local.directory.gateway_files import FILES_INCOMPLETE, files_notice
+from noctaya_cli.local.judge.trouble import Trouble
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
-from noctaya_cli.local.status import Phase
-from noctaya_cli.local.trouble import Trouble
+from noctaya_cli.local.report.status import Phase
 from noctaya_cli.models.on_disk.model_files import (
     ModelFiles,
     is_mapped,

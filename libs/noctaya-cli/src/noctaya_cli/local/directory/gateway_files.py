@@ -13,7 +13,7 @@ from noctaya_api.messages.probe import FILE_SUFFIX, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 from noctaya_core.scaling.override import Override
 
-from noctaya_cli.local.machine import ControlFile
+from noctaya_cli.local.directory.machine import ControlFile
 from noctaya_cli.local.plan.gateway_plan import endpoints_file, failure_file, notice_file, running_file
 
 FILES_INCOMPLETE = "the model's files are missing or incomplete; `noctaya status` says which"

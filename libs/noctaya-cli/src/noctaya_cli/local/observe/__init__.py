@@ -1,0 +1,1 @@
+"""Reads what is true of a service: at the gateway, on the disk and in its engines' output."""

@@ -1,0 +1,1 @@
+"""What people and other commands are told about a run."""
