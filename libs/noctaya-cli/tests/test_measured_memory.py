@@ -22,6 +22,7 @@ from noctaya_cli.local.memory.experience import (
 from noctaya_cli.local.memory.reading import Reader, amd_allocations
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
+from noctaya_cli.local.replicas.child import Exit
 from noctaya_model_stub.device import Allocation, Device, Listing
 from noctaya_service.process.cgroup import memory_left
 
@@ -88,29 +89,32 @@ def test_other_programs_have_what_no_engine_can_have(
 @pytest.mark.parametrize(
     ("output", "ending", "lack"),
     [
-        ("ValueError: Free memory on device cuda:0 (3.1/22.0 GiB) on startup is less", "", Lack.DEVICE),
-        ("RuntimeError: Not enough memory. Please try to increase --mem-fraction-static.", "", Lack.DEVICE),
-        ("[torch_memory_saver.cpp] CUresult error: 2 (out of memory)\nthe wake failed", "", Lack.DEVICE),
+        ("ValueError: Free memory on device cuda:0 (3.1/22.0 GiB) on startup is less", None, Lack.DEVICE),
+        ("RuntimeError: Not enough memory. Please try to increase --mem-fraction-static.", None, Lack.DEVICE),
+        ("[torch_memory_saver.cpp] CUresult error: 2 (out of memory)\nthe wake failed", None, Lack.DEVICE),
         (
             "0.00.412.331 E ggml: allocating 9 MiB on device 0: cudaMalloc failed: out of memory",
-            "",
+            None,
             Lack.DEVICE,
         ),
-        ("RuntimeError: See root cause above. Failed core proc(s): {'EngineCore': -9}", "", Lack.HOST),
-        ("ValueError: Available memory on node 0 (1.0/23.5 GiB) on startup is less", "", Lack.HOST),
-        ("loading tensors", "killed by SIGKILL", Lack.HOST),
-        ("loading tensors", "exit code 1", None),
-        ("KeyError: 'rope'", "killed by SIGKILL", None),
-        ("error: unrecognized arguments: --fast", "exit code 137", None),
+        ("RuntimeError: See root cause above. Failed core proc(s): {'EngineCore': -9}", None, Lack.HOST),
+        ("ValueError: Available memory on node 0 (1.0/23.5 GiB) on startup is less", None, Lack.HOST),
+        ("loading tensors", Exit(signal=9), Lack.HOST),
+        ("loading tensors", Exit(code=1), None),
+        ("KeyError: 'rope'", Exit(signal=9), None),
+        ("error: unrecognized arguments: --fast", Exit(code=137), None),
+        ("loading tensors", Exit(code=137), Lack.HOST),
     ],
 )
-def test_a_lack_of_memory_differs_from_other_failures(output: str, ending: str, lack: Lack | None) -> None:
+def test_a_lack_of_memory_differs_from_other_failures(
+    output: str, ending: Exit | None, lack: Lack | None
+) -> None:
     assert find_lack(output, ending=ending, kernel_killed=True) is lack
 
 
 @pytest.mark.parametrize("output", ["loading tensors", "Failed core proc(s): {'EngineCore': -9}"])
 def test_a_kill_is_no_lack_of_memory_unless_the_kernel_has_killed(output: str) -> None:
-    assert find_lack(output, ending="killed by SIGKILL") is None
+    assert find_lack(output, ending=Exit(signal=9)) is None
 
 
 def test_one_good_start_clears_a_lack_of_ram_also_where_nothing_can_be_measured() -> None:

@@ -51,8 +51,9 @@ async def test_statuses_from_200_to_399_are_success(client: ProbeClient, server:
 
 @pytest.mark.parametrize("path", ["/400", "/404", "/500", "/503"])
 async def test_other_statuses_are_failures_that_name_it(client: ProbeClient, server: int, path: str) -> None:
-    with pytest.raises(ProbeFailed, match=f"status {path[1:]}"):
+    with pytest.raises(ProbeFailed, match=f"status {path[1:]}") as failed:
         await client(Probe(HttpGet(path), timeout=30), port=server, env={})
+    assert failed.value.status == int(path[1:])
 
 
 async def test_an_older_vllm_passes_the_probe_of_the_examples(client: ProbeClient, server: int) -> None:

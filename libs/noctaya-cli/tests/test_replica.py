@@ -10,6 +10,7 @@ from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan
 from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.replicas.ending import Detached, Unhealthy
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_kit.simulation.fakes import FakeMachine
 
@@ -117,7 +118,7 @@ async def test_a_failed_startup_probe_ends_and_restarts_the_process(machine: Fak
     await asyncio.sleep(20.5)
     assert [name for name, _ in machine.children[0].signals] == ["TERM"]
     assert len(machine.children) == 2
-    assert replica.reason == "startup probe failed 3 times: status 503"
+    assert replica.ending == Unhealthy("startup probe failed 3 times: status 503")
     await finish(replica, task)
 
 
@@ -250,5 +251,6 @@ async def test_a_command_that_detaches_is_told_to_stay_in_the_foreground(
     replica, task = await start(machine, replace(PLAN, probes=replace(READY, start_advice="check it")))
     machine.children[0].exit(end)
     await asyncio.sleep(0.01)
+    assert replica.ending == (Detached() if end.clean else end)
     await finish(replica, task)
     assert ("foreground" in str(machine.doomed)) is end.clean

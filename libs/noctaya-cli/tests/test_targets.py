@@ -13,6 +13,7 @@ import typer.main
 from noctaya_api.keep import awake
 from noctaya_cli.local.directory.request_files import RequestFiles
 from noctaya_cli.local.judge.trouble import Failure
+from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.report.status import Phase
 from noctaya_cli.main import app
 from noctaya_core.engine.errors import known_cause
@@ -158,7 +159,7 @@ def test_an_engines_error_is_shown_whole_with_its_remedy_after_the_replica_is_go
     monkeypatch.setattr(f"noctaya_cli.commands.{words[0]}.terminal_width", lambda: 80)
     cause = known_cause(NO_MEMORY)
     assert cause is not None
-    failure = Failure(replica="chat-1", reason="exit code 1", said=NO_MEMORY, cause=cause)
+    failure = Failure(replica="chat-1", ending=Exit(code=1), said=NO_MEMORY, cause=cause)
     asyncio.run(start_run(replace(service("chat", Phase.SCALED_TO_ZERO), failure=failure)))
     stored = objects.llm_service(lastFailure={"message": NO_MEMORY, "remedy": cause.remedy, "log": "excerpt"})
     api.objects[CHAT], api.collections[objects.OWN_SERVICES] = stored, [stored]

@@ -143,7 +143,7 @@ def test_a_server_that_never_gets_ready_fails_with_advice(host: Host, status: in
     health = Health(plan.container.probes)
     for _ in range(attempts):
         assert not health.failure
-        health.result(ProbeKind.STARTUP, success=False, reason=f"GET /health: status {status}")
+        health.result(ProbeKind.STARTUP, success=False, reason=f"GET /health: status {status}", status=status)
     assert f"status {status}; check `healthPath`" in str(health.failure)
 
 

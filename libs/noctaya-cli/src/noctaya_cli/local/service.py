@@ -424,7 +424,7 @@ class LocalService:
             had_its_chance = self._opened and not self._held and self._watch.had_device
             timeout = self.plan.endpoint.activation_timeout
             limit = timeout if had_its_chance and not replica.was_delayed(timeout) else None
-            self.failures.replica_event(kind, replica, details, start_limit=limit)
+            self.failures.replica_event(kind, replica, start_limit=limit)
         self._events.emit(kind, details, service=self.plan.name, replica=name)
         if kind in _TELLING_EVENTS:
             self.observer()

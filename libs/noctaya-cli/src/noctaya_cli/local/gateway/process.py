@@ -39,6 +39,7 @@ from noctaya_cli.local.plan.ports import LOOPBACK, PortUnavailable, check_free, 
 from noctaya_cli.local.plan.probes import TcpSocket
 from noctaya_cli.local.plan.service_plan import ContainerPlan, ServicePlan
 from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.replicas.ending import describe_ending
 from noctaya_cli.local.replicas.log_tail import LogFollower, bound_size, last_line
 from noctaya_cli.local.replicas.probing import ProbeFailed, connect
 from noctaya_cli.local.replicas.replica import Replica, ReplicaHost, ReplicaPhase
@@ -59,7 +60,7 @@ REQUEST_COST = 50
 TAKE_UP_INTERVAL = 0.05
 TAKE_UP_TIMEOUT = 30.0
 """Seconds to wait for the gateway to confirm new documents; it normally takes less than one."""
-_CANNOT_START: Final = str(Exit(code=1))
+_CANNOT_START: Final = Exit(code=1)
 """How a gateway ends that can't listen. A gateway whose guard was killed may still hold its own port."""
 _DOCUMENT_REFUSED: Final = "a service can't be taken up"
 _LOGGED_KINDS: Final = {
@@ -295,10 +296,10 @@ class Gateway:
         while self._process.phase is not ReplicaPhase.READY:
             self._changed.clear()
             await self._changed.wait()
-            if self._process.restarts > 0:
+            if self._process.restarts > 0 and (ending := self._process.ending):
                 self._check_ports()
                 raise OptionError(
-                    f"the process that takes requests ended at its start ({self._process.reason}): "
+                    f"the process that takes requests ended at its start ({describe_ending(ending)}): "
                     f"{last_line(self._process.log) or 'it printed nothing'}"
                 )
         if not self._has_moved_scaler:
@@ -460,10 +461,8 @@ class Gateway:
         if kind is EventKind.REPLICA_EXITED and not self._serving:
             self._process.stop()  # what ends at its start is wrong, not unlucky
             return
-        if kind is EventKind.REPLICA_EXITED and (details["restarts"], details["reason"]) == (
-            1,
-            _CANNOT_START,
-        ):
+        is_first_exit = kind is EventKind.REPLICA_EXITED and self._process.restarts == 1
+        if is_first_exit and self._process.ending == _CANNOT_START:
             try:
                 self._check_ports()
             except PortUnavailable as error:

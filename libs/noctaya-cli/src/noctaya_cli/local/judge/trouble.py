@@ -4,8 +4,9 @@ The output of an engine that has failed is kept for `noctaya logs --failed`.
 """
 
 import contextlib
+import signal
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from pathlib import Path
@@ -22,13 +23,16 @@ from noctaya_cli.local.directory.machine import failed_log, write_atomically
 from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.plan.ports import LOOPBACK
+from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.replicas.ending import Ending, NeverReady, describe_ending
 from noctaya_cli.local.replicas.log_tail import read_end
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.views.remedies import REPLICA_FAILED, RUN_UNRESPONSIVE
 from noctaya_cli.views.waterfall import age
 
 KEPT_BYTES = 1 << 20
-_KILLED: Final = frozenset({"killed by SIGKILL", "exit code 137"})
+_KILLED: Final = frozenset({Exit(signal=signal.SIGKILL), Exit(code=128 + signal.SIGKILL)})
+"""SIGKILL, as the kernel reports it and as a shell around the engine does."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,8 +40,7 @@ class Failure:
     """One process that ended by itself, failed a probe or never became ready."""
 
     replica: str
-    reason: str
-    """How it ended, such as `exit code 1`."""
+    ending: Ending
     said: str = ""
     """Its own error line; empty if it printed nothing."""
     log: str = ""
@@ -49,13 +52,14 @@ class Failure:
     """Whether the process never was ready, or ended like the one before it."""
 
     @property
-    def by_itself(self) -> bool:
-        """Whether it exited, and so had the chance to say why."""
-        return self.reason.startswith("exit code")
+    def said_why(self) -> bool:
+        """Whether its last line is its error. A process that was ended, or has detached, gives none."""
+        return bool(self.said) and isinstance(self.ending, Exit) and self.ending.signal is None
 
     def message(self, reason: str = "") -> str:
-        """All of it in a line; `reason` replaces its own."""
-        return f"{self.replica}: {reason or self.reason}" + (f"; it said: {self.said}" if self.said else "")
+        """All of it in a line; `reason` replaces the words for its ending."""
+        how = f"{self.replica}: {reason or describe_ending(self.ending)}"
+        return f"{how}; it said: {self.said}" if self.said else how
 
 
 def keep_output(replica: Replica, file: Path) -> str:
@@ -66,13 +70,13 @@ def keep_output(replica: Replica, file: Path) -> str:
     return output
 
 
-def record_failure(replica: Replica, reason: str, *, keep_in: Path) -> Failure:
+def record_failure(replica: Replica, ending: Ending, *, keep_in: Path) -> Failure:
     """The failure of a replica's last process, whose output replaces the file `keep_in`."""
     output = keep_output(replica, keep_in)
     said = error_line(output)
     return Failure(
         replica=replica.name,
-        reason=reason,
+        ending=ending,
         said=said,
         log=log_excerpt(output),
         cause=known_cause(said),
@@ -96,7 +100,7 @@ _CAUSES: Final = {
 }
 
 
-def find_lack(output: str, *, ending: str = "", kernel_killed: bool = False) -> Lack | None:
+def find_lack(output: str, *, ending: Ending | None = None, kernel_killed: bool = False) -> Lack | None:
     """Find the memory that an engine lacked; None for a failure with another cause.
 
     `ending` is how a process ended that was not ready yet. SIGKILL may come from a user, so it counts only
@@ -145,14 +149,12 @@ class FailureWatch:
         self._log = failed_log(directory, service)
         self._timelines = timelines
 
-    def replica_event(
-        self, kind: EventKind, replica: Replica, details: Mapping[str, object], *, start_limit: float | None
-    ) -> None:
+    def replica_event(self, kind: EventKind, replica: Replica, *, start_limit: float | None) -> None:
         """Follow a replica. `start_limit` is the seconds it had to become ready; None if it was held back."""
         if kind is EventKind.REPLICA_READY:
             self.last = None
-        elif kind is EventKind.REPLICA_EXITED:
-            self._failed(replica, str(details["reason"]))
+        elif kind is EventKind.REPLICA_EXITED and replica.ending is not None:
+            self._failed(replica, replica.ending)
         elif kind is EventKind.REPLICA_GONE and start_limit is not None:
             self._gone(replica, limit=start_limit)
 
@@ -160,11 +162,11 @@ class FailureWatch:
         """The last failure no longer predicts the next start."""
         self.last = self.last and replace(self.last, of_start=False)
 
-    def _failed(self, replica: Replica, reason: str) -> None:
+    def _failed(self, replica: Replica, ending: Ending) -> None:
         """A replica's process has ended by itself, or failed a probe."""
-        self.last = record_failure(replica, reason, keep_in=self._log)
+        self.last = record_failure(replica, ending, keep_in=self._log)
         if (activation := self._timelines.last(self._service)) is not None and not activation.ready:
-            activation.obstacle = f"{replica.name}: {reason}"
+            activation.obstacle = f"{replica.name}: {describe_ending(ending)}"
 
     def _gone(self, replica: Replica, *, limit: float) -> None:
         """A replica is gone for lack of demand. It has failed if it was not ready within `limit` seconds."""
@@ -173,7 +175,7 @@ class FailureWatch:
             return
         known = self.last is not None and self.last.replica == replica.name
         if not known and time.monotonic() - activation.placed >= limit:
-            self._failed(replica, f"not ready within {limit:g} s (scaling.activationTimeout)")
+            self._failed(replica, NeverReady(limit))
 
 
 def gateway_trouble(silent_seconds: float) -> Trouble | None:
@@ -195,7 +197,7 @@ def find_trouble(
         return trouble
     if ready := [replica for replica in live if replica.phase is ReplicaPhase.READY]:
         return _server_errors(ready, stats)
-    how = "" if failure is None else f"{failure.replica}: {failure.reason}"
+    how = "" if failure is None else f"{failure.replica}: {describe_ending(failure.ending)}"
     for replica in live:
         if replica.phase is ReplicaPhase.BACKOFF or replica.crash_looping:
             return Trouble(REPLICA_FAILED, how or replica.name)

@@ -17,6 +17,7 @@ from noctaya_cli.local.judge.trouble import Lack, find_lack
 from noctaya_cli.local.memory.experience import Experience, Store, corrected, key_of
 from noctaya_cli.local.memory.reading import Reading, Usage
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.replicas.ending import Ending
 from noctaya_cli.local.replicas.log_tail import read_end
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.scaling.claim import Claim
@@ -125,16 +126,16 @@ class Gauge:
         """Follow a replica's event; True for an exit that is retried, and so is no failure."""
         if kind is EventKind.REPLICA_READY:
             self.look(self._standby)
-        return kind is EventKind.REPLICA_EXITED and self.retry_with_more_room(replica, replica.reason)
+        return kind is EventKind.REPLICA_EXITED and self.retry_with_more_room(replica, replica.ending)
 
-    def retry_with_more_room(self, replica: Replica, ending: str = "") -> bool:
+    def retry_with_more_room(self, replica: Replica, ending: Ending | None = None) -> bool:
         """Whether a failed replica ran out of memory beside others. If so, it is replaced by one alone."""
         size = self.claim.need.size
         if size is None or replica.stopping or replica.is_outdated:
             return False
         output = read_end(replica.log, start=replica.log_start, limit=LOG_BYTES)
         lack = find_lack(
-            output, ending="" if replica.was_ready else ending, kernel_killed=replica.saw_oom_kill
+            output, ending=None if replica.was_ready else ending, kernel_killed=replica.saw_oom_kill
         )
         if lack is None:
             return False

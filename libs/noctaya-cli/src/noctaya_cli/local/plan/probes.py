@@ -7,8 +7,8 @@ says whether the replica is ready. How and when an attempt is made is in replica
 
 from dataclasses import dataclass, field
 from enum import StrEnum
+from http import HTTPStatus
 
-NOT_FOUND = "status 404"
 NOT_FOUND_LIMIT = 30
 """So many answers of 404 end a start with `start_advice`. Some servers add their routes a little late."""
 
@@ -130,8 +130,11 @@ class Health:
             return False
         return self.started != (kind is ProbeKind.STARTUP)
 
-    def result(self, kind: ProbeKind, *, success: bool, reason: str = "") -> None:
-        """Take one result into account. Results of a probe that shouldn't run any more change nothing."""
+    def result(self, kind: ProbeKind, *, success: bool, reason: str = "", status: int | None = None) -> None:
+        """Take one result into account. Results of a probe that shouldn't run any more change nothing.
+
+        `status` is that of the HTTP answer with which the probe has failed.
+        """
         probe = self.probes.of(kind)
         if probe is None or not self.runs(kind):
             return
@@ -139,7 +142,7 @@ class Health:
         count = count + 1 if success == last else 1
         self._streaks[kind] = success, count
         advice = self.probes.start_advice if kind is ProbeKind.STARTUP else ""
-        self._not_found = self._not_found + 1 if advice and reason.endswith(NOT_FOUND) else 0
+        self._not_found = self._not_found + 1 if advice and status == HTTPStatus.NOT_FOUND else 0
         threshold = probe.success_threshold if success else probe.failure_threshold
         if count < threshold and self._not_found < NOT_FOUND_LIMIT:
             return

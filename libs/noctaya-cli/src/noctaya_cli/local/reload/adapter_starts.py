@@ -9,6 +9,7 @@ from noctaya_core.adapter_search import FailedStart, Results, Search, after_fail
 from noctaya_cli.local.judge.trouble import Failure
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.way_back import is_same_revision
+from noctaya_cli.local.replicas.ending import describe_ending
 from noctaya_cli.local.replicas.replica import ReplicaPhase
 from noctaya_cli.local.service import LocalService
 
@@ -49,7 +50,7 @@ class AdapterStarts:
             start = FailedStart(
                 adapters=wanted.adapters,
                 support=wanted.adapter_base.support,
-                error=failure.said or failure.reason,
+                error=failure.said or describe_ending(failure.ending),
                 log=failure.log,
                 way_back=way_back.adapters if way_back else None,
             )

@@ -16,6 +16,7 @@ from noctaya_core.update.states import Seen
 from noctaya_cli.local.judge import trouble
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.replicas.ending import describe_ending, exit_code_of
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.report.status import failure_fields
 from noctaya_cli.local.service import LocalService
@@ -157,10 +158,10 @@ def _failed_probe(finding: Finding) -> Failure | None:
 
 
 def _failure_of(ended: trouble.Failure) -> Failure:
-    how = f"ended with {ended.reason}" if ended.by_itself else f"failed: {ended.reason}"
+    verb = "failed:" if exit_code_of(ended.ending) is None else "ended with"
     return Failure(
         ObservationReason.CRASH_LOOP_BACK_OFF,
-        f"the new engine {how}",
+        f"the new engine {verb} {describe_ending(ended.ending)}",
         engine=EngineFailure.model_validate(failure_fields(ended)) if ended.said else None,
         may_pass=ended.cause is None or ended.cause.name not in FINAL_CRASHES,
     )

@@ -43,7 +43,11 @@ OPTIONAL_PATH = "/health_generate"
 
 
 class ProbeFailed(Exception):
-    """The attempt failed; the message says how."""
+    """The attempt failed; the message says how. `status` is that of an HTTP answer."""
+
+    def __init__(self, message: str, *, status: int | None = None) -> None:
+        super().__init__(message)
+        self.status = status
 
 
 class ProbeTimedOut(ProbeFailed):
@@ -97,7 +101,7 @@ class ProbeClient:
         except httpx.HTTPError as error:
             raise ProbeFailed(f"GET {url}: {error or type(error).__name__}") from error
         if status not in SUCCESS and (path, status) != (OPTIONAL_PATH, httpx.codes.NOT_FOUND):
-            raise ProbeFailed(f"GET {url}: status {status}")
+            raise ProbeFailed(f"GET {url}: status {status}", status=status)
 
 
 async def connect(action: TcpSocket, *, port: int) -> None:
@@ -242,17 +246,17 @@ class ProbeLoop:
                 await asyncio.sleep(pause)
 
     async def _attempt_once(self, kind: ProbeKind, probe: Probe, *, counted: bool) -> None:
-        success, reason = True, ""
+        success, reason, status = True, "", None
         try:
             await self._attempt(probe, port=self._port, env=self._env)
         except ProbeFailed as failure:
-            success, reason = False, str(failure)
+            success, reason, status = False, str(failure), failure.status
         if not (counted or success):
             return
         if success and kind is ProbeKind.READINESS:
             await self._load_once()
         before = (self._health.started, self._health.ready)
-        self._health.result(kind, success=success, reason=reason)
+        self._health.result(kind, success=success, reason=reason, status=status)
         self._was_ready = self._was_ready or self._health.ready
         if self._health.failure is not None:
             self._failed.set()

@@ -29,6 +29,14 @@ from noctaya_cli.local.plan.probes import Health
 from noctaya_cli.local.plan.service_plan import ContainerPlan
 from noctaya_cli.local.replicas.backoff import RESTART_FIRST, RestartBackoff
 from noctaya_cli.local.replicas.child import Child, CommandFailed, Spawn
+from noctaya_cli.local.replicas.ending import (
+    Detached,
+    Ending,
+    NotStarted,
+    Unhealthy,
+    describe_crash_loop,
+    describe_ending,
+)
 from noctaya_cli.local.replicas.freeze import FreezeWatch, Signs
 from noctaya_cli.local.replicas.probing import Attempt, ProbeLoop, load_model
 
@@ -39,7 +47,6 @@ BROKEN_GRACE = 10.0
 KILL_ALLOWANCE = 30.0
 """Seconds after SIGKILL by which a process is expected to be gone; freeing a model's memory takes a while."""
 HOLD_INTERVAL = 0.05
-_DETACHED = "exit code 0 before it was ready; keep the server in the foreground, without & or -d"
 
 
 class ReplicaPhase(StrEnum):
@@ -119,7 +126,8 @@ class Replica:
         self.port = port
         self.address = f"{LOOPBACK}:{port}"
         self.phase = ReplicaPhase.STARTING
-        self.reason = ""
+        self.ending: Ending | None = None
+        """Why its last process has ended, until the next one is ready."""
         self.pid: int | None = None
         self.gone_by: float | None = None
         """After `stop`: when it should be gone, on the event loop's clock."""
@@ -278,14 +286,14 @@ class Replica:
             await asyncio.wait(after)
         while await self._may_start():
             try:
-                reason, ran = await self._run_once()
+                ending, ran = await self._run_once()
             finally:
                 if self._saver is not None:
                     self._saver.forget(self.port)
             self._admitted.clear()
             if self._stop.is_set():
                 break
-            await self._wait_before_restart(reason, ran=ran)
+            await self._wait_before_restart(ending, ran=ran)
         self._become(ReplicaPhase.GONE)
         self._emit(EventKind.REPLICA_GONE)
 
@@ -297,7 +305,7 @@ class Replica:
             await self._admitted.wait()
         return not self.stopping
 
-    async def _run_once(self) -> tuple[str, float]:
+    async def _run_once(self) -> tuple[Ending, float]:
         """One process from start to end; returns why it ended and how many seconds it ran."""
         clock = asyncio.get_running_loop().time
         environment = self._plan.process_environment(port=self.port, base=self._host.environment)
@@ -320,13 +328,13 @@ class Replica:
             child = await self._host.spawn(words, env=environment, log=self.log)
         except (CommandFailed, OSError) as error:  # also what this machine has no room for
             self._hopeless, self.was_ready, self.hold_reason = True, False, ""
-            return describe(error), 0.0
+            return NotStarted(describe(error)), 0.0
         self.pid = child.pid
         self.was_ready = self._hopeless = False
         self._emit(EventKind.PROCESS_STARTED, pid=child.pid, port=self.port)
         self._become(ReplicaPhase.LOADING)
         try:
-            reason = await self._supervise(child, environment)
+            ending = await self._supervise(child, environment)
         except BaseException:
             child.kill()
             raise
@@ -336,7 +344,7 @@ class Replica:
             self.case = None
             self.is_broken = False
             self._changed()
-        return reason, 0.0 if self._engine_since is None else clock() - self._engine_since
+        return ending, 0.0 if self._engine_since is None else clock() - self._engine_since
 
     async def _probe(self, probes: ProbeLoop, health: Health) -> str:
         """The time at a hold is no part of the start, so the probes begin after it."""
@@ -349,7 +357,7 @@ class Replica:
         self._health_changed(health)
         return await probes.run()
 
-    async def _supervise(self, child: Child, environment: Mapping[str, str]) -> str:
+    async def _supervise(self, child: Child, environment: Mapping[str, str]) -> Ending:
         health, host = Health(self._plan.probes), self._host
         if host.signs is not None:
             self._freeze = FreezeWatch(
@@ -385,14 +393,13 @@ class Replica:
                     await self._end(child, ended, grace=health.grace or self._plan.grace)
             for task in (probing, stopped, killing, confirming):
                 task.cancel()
-        failure = health.failure
+        self.ending = Unhealthy(health.failure) if health.failure else ended.result()
         if health.probes.start_advice and not health.started:
-            if not (failure or self.stopping) and ended.result().clean:
-                failure = _DETACHED
+            if not (health.failure or self.stopping) and ended.result().clean:
+                self.ending = Detached()
             # Requests get the advice now, and not after a second start.
-            self._hopeless = bool(failure)
-        self.reason = failure or str(ended.result())
-        return self.reason
+            self._hopeless = isinstance(self.ending, Unhealthy | Detached)
+        return self.ending
 
     async def _confirm_files(self) -> None:
         if self._saver is not None:
@@ -457,7 +464,7 @@ class Replica:
         child.kill()
         await asyncio.wait({ended})
 
-    async def _wait_before_restart(self, reason: str, *, ran: float) -> None:
+    async def _wait_before_restart(self, ending: Ending, *, ran: float) -> None:
         answered = False
         if self.was_ready and self.restarts and self._host.has_answered is not None:
             self._become(ReplicaPhase.LOADING)  # it must not count as ready while the gateway is asked
@@ -465,15 +472,15 @@ class Replica:
         delay = self._backoff.ended(ran=ran, answered=answered)
         if self._hopeless:  # an immediate second try would find the same
             delay = max(delay, RESTART_FIRST)
-        self.reason = reason
+        self.ending = ending
+        reason = describe_ending(ending)
         self._emit(EventKind.REPLICA_EXITED, reason=reason, restarts=self.restarts, ran_seconds=round(ran, 3))
         if self.stopping:  # by a subscriber of that event
             return
         if self._hopeless:
             self._host.doomed(self.name, reason, delay)
         elif self.crash_looping:
-            how = reason if reason.startswith("killed by") else f"with {reason}"
-            self._host.doomed(self.name, f"ended {self.restarts} times, the last time {how}", delay)
+            self._host.doomed(self.name, describe_crash_loop(ending, count=self.restarts), delay)
         if delay <= 0:
             return
         self._become(ReplicaPhase.BACKOFF)
@@ -486,7 +493,7 @@ class Replica:
         if self.stopping or health.failure is not None:
             return
         if health.ready and self.phase is not ReplicaPhase.READY:
-            self.reason = ""
+            self.ending = None
             self.was_ready = True
             self._loaded.set()
             if self._plan.hold is not None:

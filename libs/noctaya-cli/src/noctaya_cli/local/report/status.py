@@ -42,6 +42,7 @@ from noctaya_cli.local.journal.events import Event, EventKind
 from noctaya_cli.local.journal.timeline import Activation, Mark
 from noctaya_cli.local.judge.trouble import Failure, Trouble
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.replicas.ending import describe_ending, exit_code_of
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.report.sentences import describe
 from noctaya_cli.text.flags import public_flags
@@ -381,20 +382,23 @@ def _keep(keep: Keep, maximum: int) -> dict[str, Any]:
 
 def failure_fields(failure: Failure) -> dict[str, Any]:
     """Describe a failure as an EngineFailure."""
-    code = failure.reason.removeprefix("exit code ")
-    message = failure.said or f"{failure.reason}; it printed nothing"
-    if failure.said and not failure.by_itself:  # its last words are no error then
-        message = f"{failure.reason}; it said: {failure.said}"
     return _present(
         {
             "time": _timestamp(failure.at),
             "pod": failure.replica,
-            "exitCode": int(code) if code.isdecimal() else None,
-            "message": message,
+            "exitCode": exit_code_of(failure.ending),
+            "message": _failure_message(failure),
             "cause": failure.cause and failure.cause.name,
             "remedy": failure.cause and failure.cause.remedy,
         }
     )
+
+
+def _failure_message(failure: Failure) -> str:
+    if failure.said_why:
+        return failure.said
+    last_words = f"it said: {failure.said}" if failure.said else "it printed nothing"
+    return f"{describe_ending(failure.ending)}; {last_words}"
 
 
 def record_of(activation: Activation, *, failing: bool = False) -> dict[str, Any]:
