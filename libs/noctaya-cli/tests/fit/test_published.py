@@ -1,4 +1,4 @@
-"""Estimates against published figures; docs/reference/sizing.md names the sources."""
+"""Estimates against published figures; docs/internals/estimates.md names the sources."""
 
 from dataclasses import replace
 from typing import Any
