@@ -62,7 +62,10 @@ async def running(
         yield stop
     finally:
         stop.trigger()
-        await asyncio.wait_for(task, 30)
+        has_ended, _ = await asyncio.wait([task], timeout=30)
+        task.cancel()
+        await task
+        assert has_ended, "the operator did not follow the stop"
 
 
 async def deployed(server: FakeApiServer, name: str) -> None:
@@ -198,15 +201,31 @@ async def test_a_collector_s_address_with_a_password_ends_it_without_telling_it(
     assert "hunter2secret" not in process.output()
 
 
+@pytest.mark.parametrize("loop_turns", range(24))
+async def test_a_stop_at_any_moment_of_the_start_ends_it_and_leaves_no_lease(
+    fake_apiserver: FakeApiServer, kubeconfig: str, loop_turns: int
+) -> None:
+    started = asyncio.Event()
+    given = settings(kubeconfig, leader_elect=True)
+    async with running(given, on_started=lambda _ports: started.set()):
+        await started.wait()
+        for _ in range(loop_turns):
+            await asyncio.sleep(0)
+    assert holder(fake_apiserver) == ""
+
+
 async def test_the_program_releases_its_lease_on_sigterm(
     fake_apiserver: FakeApiServer, kubeconfig: str, tmp_path: Path
 ) -> None:
     endpoints = ("--health-probe-bind-address=127.0.0.1:0", "--metrics-bind-address=127.0.0.1:0")
     lease = ("--leader-elect", "--lease-duration=10m", "--renew-deadline=5m", "--retry-period=40s")
     process = program(tmp_path, *lease, *endpoints, f"--kubeconfig={kubeconfig}")
-    await held(fake_apiserver)
-    process.signal(signal.SIGTERM)
-    assert await asyncio.to_thread(process.wait, 60) == 0, process.output()
+    try:
+        await held(fake_apiserver)
+        process.signal(signal.SIGTERM)
+        assert await asyncio.to_thread(process.wait, 60) == 0, process.output()
+    finally:
+        process.kill()
     assert holder(fake_apiserver) == ""
 
 

@@ -53,7 +53,8 @@ async def serve(options: argparse.Namespace, allocation: Allocation | None = Non
         await asyncio.sleep(HEARTBEAT)
     if options.family == "vllm" and options.startup_delay:  # it listens only when its model is loaded
         with suppress(TimeoutError):
-            await asyncio.wait_for(stopped.wait(), options.startup_delay)
+            async with asyncio.timeout(options.startup_delay):
+                await stopped.wait()
     async with stub:
         print(f"noctaya-model-stub: {options.model} on port {stub.port}", file=sys.stderr, flush=True)
         if options.family == "ollama":  # start scripts read the port from this line

@@ -40,7 +40,8 @@ class _EmbeddedServer(uvicorn.Server):
     async def main_loop(self) -> None:
         while not await self.on_tick(0):
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._end.wait(), _TICK)
+                async with asyncio.timeout(_TICK):
+                    await self._end.wait()
 
     def end(self) -> None:
         self.should_exit = True

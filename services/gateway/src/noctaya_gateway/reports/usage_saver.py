@@ -42,7 +42,8 @@ class UsageSaver:
         """Save now for a reader of the file, who waits at most `INTERVAL`."""
         if not self._writer.failing:
             with suppress(TimeoutError):
-                await asyncio.wait_for(self.save(), INTERVAL)
+                async with asyncio.timeout(INTERVAL):
+                    await self.save()
 
     async def save(self, *, last: bool = False) -> None:
         """Write what has ended since the previous call."""

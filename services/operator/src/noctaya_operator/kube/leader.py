@@ -88,7 +88,11 @@ class LeaderElector:
         Raises:
             LeadershipLost: the process must not go on as leader; run again or exit.
         """
-        renewed_at = await self._acquire()
+        try:
+            renewed_at = await self._acquire()
+        except asyncio.CancelledError:
+            await self._release_if_taken()
+            raise
         self.on_change(True)
         log.info("leading as %s", self.identity)
         lost = False
@@ -126,13 +130,12 @@ class LeaderElector:
                 await asyncio.sleep(self._jittered())
 
     async def _try_to_take(self) -> bool:
-        clock = asyncio.get_running_loop().time
         try:
             self._observe(await self.client.get(LEASES, self.key.namespace, self.key.name))
         except NotFound:
             self._observe(await self._create())
             return True
-        if self.holder not in {"", self.identity} and clock() < self._expires_at():
+        if self._another_holds_it():
             return False
         spec = self._renewed()
         if self.holder != self.identity:
@@ -142,6 +145,10 @@ class LeaderElector:
             spec["acquireTime"] = spec["renewTime"]
         await self._put(spec)
         return True
+
+    def _another_holds_it(self) -> bool:
+        has_expired = asyncio.get_running_loop().time() >= self._expires_at()
+        return self.holder not in {"", self.identity} and not has_expired
 
     async def _wait_for_change(self) -> None:
         """Until the Lease is released, deleted or expired, or the watch ended; else `ApiError`."""
@@ -208,6 +215,18 @@ class LeaderElector:
     async def _still_ours(self) -> bool:
         self._observe(await self.client.get(LEASES, self.key.namespace, self.key.name))
         return self.holder == self.identity
+
+    async def _release_if_taken(self) -> None:
+        """A stop may come between the write that takes the lease and its answer."""
+        if self._another_holds_it():
+            return
+        try:
+            async with asyncio.timeout(self.timing.retry):
+                is_ours = await self._still_ours()
+        except (ApiError, TimeoutError):
+            return
+        if is_ours:
+            await self._release()
 
     async def _release(self) -> None:
         # A second is the shortest the API allows; nobody holds it anyway.

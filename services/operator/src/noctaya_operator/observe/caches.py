@@ -113,7 +113,8 @@ class Caches:
             await self.reflectors[resource].synced.wait()
         # A pass without them would undo the fitted amounts. They never come if the right is missing.
         with suppress(TimeoutError):
-            await asyncio.wait_for(self.reflectors[LIMIT_RANGES].synced.wait(), timeout=1)
+            async with asyncio.timeout(1):
+                await self.reflectors[LIMIT_RANGES].synced.wait()
 
     def get(self, resource: Resource, key: Key) -> Object | None:
         """One cached object."""

@@ -82,7 +82,8 @@ async def _stop(child: GuardedChild) -> None:
 
 async def _ends_within(child: GuardedChild, seconds: float) -> bool:
     try:
-        await asyncio.wait_for(child.wait(), seconds)
+        async with asyncio.timeout(seconds):
+            await child.wait()
     except TimeoutError:
         return False
     return True

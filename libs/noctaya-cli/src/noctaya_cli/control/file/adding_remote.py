@@ -134,7 +134,8 @@ def _wanted(addition: RemoteAddition, file: ModelsFile) -> RemoteEntry:
 async def _list_models(url: str, key: bytes | None) -> list[str]:
     """Ask for the server's models, which costs no tokens. No message repeats the server's own words."""
     try:
-        status, body = await asyncio.wait_for(_get(httpx.URL(f"{url}/models"), key), TIMEOUT)
+        async with asyncio.timeout(TIMEOUT):
+            status, body = await _get(httpx.URL(f"{url}/models"), key)
     except TimeoutError:
         raise OptionError(f"{url} did not answer within {TIMEOUT:g} s") from None
     except httpx.ConnectError as error:

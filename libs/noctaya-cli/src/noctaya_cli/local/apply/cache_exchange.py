@@ -95,7 +95,9 @@ class Exchange:
         if (process := self._processes.get(port)) is None:
             return
         try:
-            if not await asyncio.wait_for(in_daemon_thread(process.fingerprint.is_current), LOOK_SECONDS):
+            async with asyncio.timeout(LOOK_SECONDS):
+                is_current = await in_daemon_thread(process.fingerprint.is_current)
+            if not is_current:
                 self._give_up(port, "a file of the model or the engine changed during the start")
         except TimeoutError as error:
             self._give_up(port, error)

@@ -96,7 +96,8 @@ class MemoryWatch:
         if self._fresh.is_set() or seconds_left <= 0 or not any(map(self._depends_on_reading, askers)):
             return False
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._fresh.wait(), seconds_left)
+            async with asyncio.timeout(seconds_left):
+                await self._fresh.wait()
         return True
 
     async def run(self) -> None:

@@ -119,7 +119,9 @@ class FileWatch:
         await await_files(words, is_stopping)
         with suppress(TimeoutError):  # `run` catches up with a slow disk
             while planned := self._plan().files:
-                if await asyncio.wait_for(self._read(planned), BRIEF_SECONDS) == planned:
+                async with asyncio.timeout(BRIEF_SECONDS):
+                    found = await self._read(planned)
+                if found == planned:
                     return
                 if is_stopping():
                     raise OSError(WAITING)

@@ -81,9 +81,11 @@ class DeviceWatch:
             return waited
         with contextlib.suppress(TimeoutError):
             self._tool_hangs = True
-            await asyncio.wait_for(self._was_read.wait(), TIMEOUT)
+            async with asyncio.timeout(TIMEOUT):
+                await self._was_read.wait()
             self._tool_hangs = False
-            await asyncio.wait_for(self._done.wait(), PLANNING_TIMEOUT)
+            async with asyncio.timeout(PLANNING_TIMEOUT):
+                await self._done.wait()
         return True
 
     def notice(self, event: Event) -> None:
@@ -104,7 +106,8 @@ class DeviceWatch:
         """Look whenever a model starts, until cancelled."""
         while True:
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._wanted.wait(), LEFT_OUT_INTERVAL)
+                async with asyncio.timeout(LEFT_OUT_INTERVAL):
+                    await self._wanted.wait()
             self._wanted.clear()
             starting, self._starting = self._starting, set()
             if starting or (self._lineup.plan.failures and is_hindered(self._hardware.cards)):
