@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+from noctaya_api.v1alpha1.llmservice_scaling import AccessLog
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.directory.machine import KEPT_RUNS, make_run_directory, write_atomically
 from noctaya_cli.local.gateway.launcher import find_gateway
@@ -14,9 +15,10 @@ from noctaya_cli.local.plan.gateway_plan import (
     service_document,
 )
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
-from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
+from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServedModel, ServicePlan
 from noctaya_cli.local.replicas.child import base_environment
 from noctaya_cli.state import state_directory
+from noctaya_core.gateway_environment import EndpointOptions
 
 
 def test_runs_keep_their_logs_and_only_the_newest_stay(tmp_path: Path) -> None:
@@ -74,7 +76,12 @@ def test_the_gateway_beside_the_interpreter_is_taken(tmp_path: Path, monkeypatch
 
 
 def service_plan(
-    tmp_path: Path, name: str = "tiny", *, drain_timeout: float = 30, optional: dict[str, str] | None = None
+    tmp_path: Path,
+    name: str = "tiny",
+    *,
+    drain_timeout: float = 30,
+    options: EndpointOptions | None = None,
+    served: ServedModel | None = None,
 ) -> ServicePlan:
     return ServicePlan(
         name=name,
@@ -90,7 +97,8 @@ def service_plan(
             health_path="/ready",
             api_key_file=tmp_path / "key$1",
             drain_timeout=drain_timeout,
-            optional=optional or {"NOCTAYA_HEARTBEATS": "false"},
+            options=options or EndpointOptions(heartbeats=False),
+            served=served or ServedModel(),
         ),
         scaling=ScalingPolicy(minimum=0, maximum=1, target=10, stabilization=5),
     )
@@ -100,7 +108,9 @@ def test_the_gateway_has_the_settings_that_belong_to_the_process(tmp_path: Path)
     plan = plan_gateway(
         [
             service_plan(tmp_path, "one"),
-            service_plan(tmp_path, "two", drain_timeout=60, optional={"NOCTAYA_ACCESS_LOG": "all"}),
+            service_plan(
+                tmp_path, "two", drain_timeout=60, options=EndpointOptions(access_log=AccessLog.ALL)
+            ),
         ],
         program=Path("/bin/noctaya-gateway"),
         listen=("127.0.0.1", 8080),
@@ -124,9 +134,9 @@ def test_the_gateway_has_the_settings_that_belong_to_the_process(tmp_path: Path)
 
 
 def test_a_document_has_the_settings_of_its_service(tmp_path: Path) -> None:
-    models = {"NOCTAYA_SERVICE_NAME": "org/tiny", "NOCTAYA_MODEL_IDS": "adapter"}
+    served = ServedModel(name="org/tiny", other_names=("adapter",))
     document = service_document(
-        Route(plan=service_plan(tmp_path, optional=models), listen=("::1", 8081)),
+        Route(plan=service_plan(tmp_path, options=EndpointOptions(), served=served), listen=("::1", 8081)),
         directory=tmp_path,
         created=datetime(2026, 12, 24, 13, tzinfo=UTC),
         overrides={"NOCTAYA_MAX_QUEUE": "7", "NOCTAYA_LOG_LEVEL": "debug"},

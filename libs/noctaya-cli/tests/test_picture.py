@@ -7,9 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from noctaya_api.v1alpha1.task import Task
 from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.journal.timeline import Activation, Mark
-from noctaya_cli.local.plan.service_plan import ContainerPlan
+from noctaya_cli.local.plan.service_plan import ContainerPlan, ServedModel
 from noctaya_cli.local.report.display import LiveView
 from noctaya_cli.local.report.sentences import curl_line
 from noctaya_cli.local.report.status import Phase, ServiceStatus
@@ -144,7 +145,9 @@ def test_the_curl_line_follows_the_task(
     tmp_path: Path, program: str, tasks: str, path: str, end: str
 ) -> None:
     plan = service_plan(tmp_path)
-    endpoint = replace(plan.endpoint, optional={"NOCTAYA_TASKS": tasks})
+    endpoint = replace(
+        plan.endpoint, served=ServedModel(tasks=tuple(Task(each) for each in tasks.split(",") if each))
+    )
     plan = replace(plan, container=ContainerPlan(command=(program,)), endpoint=endpoint)
     words = shlex.split(curl_line(plan, url=URL, keyed=False))
     assert (words[1], end in words[-1]) == (URL.removesuffix("/v1") + path, True)

@@ -9,6 +9,7 @@ import pytest
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_cli.errors import OptionError
 from noctaya_cli.fit.size import Capacity, Memory, Size
+from noctaya_cli.local.plan.gateway_plan import optional_settings
 from noctaya_cli.local.plan.planning import UNUSED_SIZE, Provisions
 from noctaya_cli.local.plan.probes import Exec, GrpcHealth, HttpGet, Probe, TcpSocket
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
@@ -234,7 +235,7 @@ def test_scaling_and_endpoint_are_taken_over(here: Provisions) -> None:
     )
     endpoint = planned.endpoint
     assert (endpoint.max_queue, endpoint.cold_start_mode) == (5, "reject")
-    assert endpoint.optional == {
+    assert optional_settings(endpoint) == {
         "NOCTAYA_HEARTBEATS": "false",
         "NOCTAYA_ACCESS_LOG": "all",
         "NOCTAYA_STREAM_USAGE": "always",

@@ -14,7 +14,7 @@ from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.inputs.snapshot import can_be_read_again, take_snapshot
 from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.plan.loading import make_plans
-from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.plan.service_plan import ServedModel, ServicePlan
 from noctaya_cli.local.reload.reloader import (
     LONG_SETTLE_TIME,
     POLL_INTERVAL,
@@ -22,6 +22,7 @@ from noctaya_cli.local.reload.reloader import (
     Reloader,
     with_engine_of,
 )
+from noctaya_core.gateway_environment import EndpointOptions
 
 from .running import manifests_of
 from .test_machine import service_plan
@@ -262,14 +263,12 @@ def test_a_pipe_is_not_followed(tmp_path: Path) -> None:
 
 
 def test_an_engine_that_waits_to_be_replaced_has_the_new_keys_and_its_old_names(tmp_path: Path) -> None:
-    old = service_plan(tmp_path, optional={"NOCTAYA_SERVICE_NAME": "old", "NOCTAYA_CORS_ORIGINS": "*"})
-    new = service_plan(
-        tmp_path / "new", optional={"NOCTAYA_SERVICE_NAME": "new", "NOCTAYA_MODEL_IDS": "more"}
-    )
+    old = service_plan(tmp_path, served=ServedModel(name="old"), options=EndpointOptions(cors_origins=("*",)))
+    new = service_plan(tmp_path / "new", served=ServedModel(name="new", other_names=("more",)))
     between = with_engine_of(old, replace(new, container=replace(new.container, command=("other",))))
     assert between.container == old.container
     assert between.endpoint.api_key_file == new.endpoint.api_key_file != old.endpoint.api_key_file
-    assert between.endpoint.optional == {"NOCTAYA_SERVICE_NAME": "old"}
+    assert (between.endpoint.served, between.endpoint.options) == (old.endpoint.served, new.endpoint.options)
 
 
 @pytest.mark.parametrize("step", ["_variant_fields", "KeyHistory.refusal"])

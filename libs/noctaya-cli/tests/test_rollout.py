@@ -8,9 +8,9 @@ from pathlib import Path
 import httpx
 import pytest
 from noctaya_api.gateway_services import ListedService
-from noctaya_api.names import ENV_CONCURRENCY, ENV_ENGINE_PRIORITIES, ENV_ENGINE_ROOM
+from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_cli.fit.size import Capacity, Memory, Size
-from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.plan.service_plan import LinePlan, ServicePlan
 from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
 from noctaya_core.scaling.stop_order import LONG_ANSWER
@@ -22,7 +22,7 @@ from .running import Run, ask, manifests_of, pid_of, stream, until_listed
 from .test_machine import service_plan
 
 GIB = 2**30
-SPARE_SLOTS = {ENV_ENGINE_ROOM: "1"}
+SPARE_SLOTS = LinePlan(room=1)
 
 
 def test_only_engines_with_the_same_model_and_accelerators_serve_together(tmp_path: Path) -> None:
@@ -34,35 +34,35 @@ def test_only_engines_with_the_same_model_and_accelerators_serve_together(tmp_pa
     assert not can_serve_together(plan, replace(edited, endpoint=replace(plan.endpoint, health_path="/up")))
 
 
-def plan_with(folder: Path, variables: dict[str, str]) -> ServicePlan:
+def plan_with(folder: Path, line: LinePlan) -> ServicePlan:
     plan = service_plan(folder)
-    return replace(plan, endpoint=replace(plan.endpoint, optional=variables))
+    return replace(plan, endpoint=replace(plan.endpoint, line=line))
 
 
 @pytest.mark.parametrize(
     ("first", "second", "expected"),
     [
-        (SPARE_SLOTS, {}, SPARE_SLOTS),
-        (SPARE_SLOTS, {ENV_CONCURRENCY: "4"}, SPARE_SLOTS | {ENV_CONCURRENCY: "1"}),
-        ({ENV_ENGINE_ROOM: "8"}, {ENV_ENGINE_ROOM: "16"}, {ENV_ENGINE_ROOM: "8"}),
-        ({ENV_ENGINE_PRIORITIES: "vllm"}, {}, {}),
+        (SPARE_SLOTS, LinePlan(), SPARE_SLOTS),
+        (SPARE_SLOTS, LinePlan(concurrency=4), LinePlan(room=1, concurrency=1)),
+        (LinePlan(room=8), LinePlan(room=16), LinePlan(room=8)),
+        (LinePlan(priorities=Family.VLLM), LinePlan(), LinePlan()),
     ],
 )
 def test_neither_engine_of_a_rollout_gets_more_than_its_room(
-    tmp_path: Path, first: dict[str, str], second: dict[str, str], expected: dict[str, str]
+    tmp_path: Path, first: LinePlan, second: LinePlan, expected: LinePlan
 ) -> None:
     plans = plan_with(tmp_path, first), plan_with(tmp_path, second)
     for former, wanted in (plans, plans[::-1]):
         assert can_serve_together(former, wanted)
-        assert during_rollout(former, wanted).endpoint.optional == expected
+        assert during_rollout(former, wanted).endpoint.line == expected
 
 
-@pytest.mark.parametrize("wanted", [{}, {ENV_CONCURRENCY: "4"}, {ENV_ENGINE_PRIORITIES: "vllm"}])
+@pytest.mark.parametrize("wanted", [LinePlan(), LinePlan(concurrency=4), LinePlan(priorities=Family.VLLM)])
 def test_a_shared_context_keeps_its_room_while_the_next_model_downloads(
-    tmp_path: Path, wanted: dict[str, str]
+    tmp_path: Path, wanted: LinePlan
 ) -> None:
     meanwhile = with_engine_of(plan_with(tmp_path, SPARE_SLOTS), plan_with(tmp_path, wanted))
-    assert meanwhile.endpoint.optional == SPARE_SLOTS
+    assert meanwhile.endpoint.line == SPARE_SLOTS
 
 
 @virtual_time

@@ -7,7 +7,8 @@ both. A setting that is left at its default is not written, so that a new one ch
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from dataclasses import dataclass
+from typing import Final, Literal
 
 from noctaya_api import names
 from noctaya_api.duration import format_duration_ns
@@ -68,26 +69,95 @@ SERVICE_VARIABLES: Final = frozenset(
 """What each service of a gateway may have of its own; every other variable belongs to the process."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EndpointOptions:
+    """How a gateway treats a service's clients. Two manifests that mean the same give equal values."""
+
+    heartbeats: bool = True
+    progress: bool = False
+    stream_usage: Literal["auto", "always", "never"] = "auto"
+    stall_timeout_ns: int = 0
+    access_log: AccessLog = AccessLog.COLD
+    key_requests_per_minute: int | None = None
+    key_concurrent_requests: int | None = None
+    cors_origins: tuple[str, ...] | None = None
+
+    @classmethod
+    def of(cls, endpoint: Endpoint) -> EndpointOptions:
+        """Read the options of an endpoint."""
+        limits = endpoint.authentication.limits if endpoint.authentication is not None else None
+        return cls(
+            heartbeats=bool(endpoint.cold_start.heartbeats),
+            progress=bool(endpoint.cold_start.progress),
+            stream_usage=endpoint.stream_usage or "auto",
+            stall_timeout_ns=0 if endpoint.stall_timeout is None else endpoint.stall_timeout.nanoseconds,
+            access_log=endpoint.access_log,
+            key_requests_per_minute=None if limits is None else limits.requests_per_minute,
+            key_concurrent_requests=None if limits is None else limits.concurrent_requests,
+            cors_origins=None if endpoint.cors is None else tuple(endpoint.cors.origins),
+        )
+
+    def environment(self) -> dict[str, str]:
+        """Return the variables for those options that depart from the gateway's defaults."""
+        found: dict[str, str] = {}
+        if not self.heartbeats:
+            found[names.ENV_HEARTBEATS] = "false"
+        if self.progress:
+            found[names.ENV_PROGRESS] = "true"
+        if self.stream_usage != "auto":
+            found[names.ENV_STREAM_USAGE] = self.stream_usage
+        if self.stall_timeout_ns:
+            found[names.ENV_STALL_TIMEOUT] = format_duration_ns(self.stall_timeout_ns)
+        if self.access_log is not AccessLog.COLD:
+            found[names.ENV_ACCESS_LOG] = str(self.access_log)
+        if self.key_requests_per_minute is not None:
+            found[names.ENV_KEY_REQUESTS_PER_MINUTE] = str(self.key_requests_per_minute)
+        if self.key_concurrent_requests is not None:
+            found[names.ENV_KEY_CONCURRENT_REQUESTS] = str(self.key_concurrent_requests)
+        if self.cors_origins is not None:
+            found[names.ENV_CORS_ORIGINS] = ",".join(self.cors_origins)
+        return found
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Fallback:
+    """The model that answers while a service can't, and when it does. The default is no fallback."""
+
+    model: str = ""
+    after_ns: int = 0
+    overflow_after_ns: int | None = None
+    requests_to_wake: int = 1
+
+    @classmethod
+    def of(cls, endpoint: Endpoint) -> Fallback:
+        """Read the fallback of an endpoint."""
+        if endpoint.fallback is None:
+            return cls()
+        after, overflow_after = endpoint.fallback_after, endpoint.overflow_after
+        return cls(
+            model=endpoint.fallback,
+            after_ns=0 if after is None else after.nanoseconds,
+            overflow_after_ns=None if overflow_after is None else overflow_after.nanoseconds,
+            requests_to_wake=endpoint.requests_to_wake or 1,
+        )
+
+    def environment(self) -> dict[str, str]:
+        """Return the variables for it; empty without a fallback."""
+        if not self.model:
+            return {}
+        found = {names.ENV_FALLBACK: self.model}
+        if self.after_ns:
+            found[names.ENV_FALLBACK_AFTER] = format_duration_ns(self.after_ns)
+        if self.overflow_after_ns is not None:
+            found[names.ENV_OVERFLOW_AFTER] = format_duration_ns(self.overflow_after_ns)
+        if self.requests_to_wake != 1:
+            found[names.ENV_REQUESTS_TO_WAKE] = str(self.requests_to_wake)
+        return found
+
+
 def optional_environment(endpoint: Endpoint, runtime: InferenceRuntimeSpec | None = None) -> dict[str, str]:
     """Variables and their values, from the service's endpoint and the runtime that serves it."""
-    found: dict[str, str] = {}
-    if not endpoint.cold_start.heartbeats:
-        found[names.ENV_HEARTBEATS] = "false"
-    if endpoint.cold_start.progress:
-        found[names.ENV_PROGRESS] = "true"
-    if endpoint.stream_usage not in {None, "auto"}:
-        found[names.ENV_STREAM_USAGE] = str(endpoint.stream_usage)
-    if endpoint.stall_timeout is not None and endpoint.stall_timeout.nanoseconds:
-        found[names.ENV_STALL_TIMEOUT] = format_duration_ns(endpoint.stall_timeout.nanoseconds)
-    if endpoint.access_log is not AccessLog.COLD:
-        found[names.ENV_ACCESS_LOG] = str(endpoint.access_log)
-    limits = endpoint.authentication.limits if endpoint.authentication is not None else None
-    if limits is not None and limits.requests_per_minute is not None:
-        found[names.ENV_KEY_REQUESTS_PER_MINUTE] = str(limits.requests_per_minute)
-    if limits is not None and limits.concurrent_requests is not None:
-        found[names.ENV_KEY_CONCURRENT_REQUESTS] = str(limits.concurrent_requests)
-    if endpoint.cors is not None:
-        found[names.ENV_CORS_ORIGINS] = ",".join(endpoint.cors.origins)
+    found = EndpointOptions.of(endpoint).environment()
     if runtime is not None and runtime.wake_paths:
         found[names.ENV_WAKE_PATHS] = ",".join(runtime.wake_paths)
     if runtime is not None and runtime.allowed_admin_paths:
@@ -97,16 +167,7 @@ def optional_environment(endpoint: Endpoint, runtime: InferenceRuntimeSpec | Non
 
 def fallback_environment(endpoint: Endpoint) -> dict[str, str]:
     """Return the variables for a service's fallback. Use them only if `fallback_problem` finds nothing."""
-    if endpoint.fallback is None:
-        return {}
-    found = {names.ENV_FALLBACK: endpoint.fallback}
-    if endpoint.fallback_after is not None and endpoint.fallback_after.nanoseconds:
-        found[names.ENV_FALLBACK_AFTER] = format_duration_ns(endpoint.fallback_after.nanoseconds)
-    if endpoint.overflow_after is not None:
-        found[names.ENV_OVERFLOW_AFTER] = format_duration_ns(endpoint.overflow_after.nanoseconds)
-    if endpoint.requests_to_wake not in {None, 1}:
-        found[names.ENV_REQUESTS_TO_WAKE] = str(endpoint.requests_to_wake)
-    return found
+    return Fallback.of(endpoint).environment()
 
 
 def concurrency_environment(scaling: Scaling) -> dict[str, str]:

@@ -10,6 +10,7 @@ import httpx
 import pytest
 from noctaya_api.names import ENV_SERVICE_NAME
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.plan.gateway_plan import optional_settings
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.probes import Health, ProbeKind
 from noctaya_cli.local.report.sentences import curl_line
@@ -162,7 +163,7 @@ def test_a_model_keeps_its_name_whatever_its_server_calls_it(
     file = file_with(host, f"models: {{a: {{command: '{command} --port ${{PORT}}'}}}}")
     Path(file).with_name("a.gguf").touch()
     (plan,) = host.plans(file)
-    assert plan.endpoint.optional.get(ENV_SERVICE_NAME) == served
+    assert optional_settings(plan.endpoint).get(ENV_SERVICE_NAME) == served
     assert plan.aliases == ({"a": ("a",)} if served else {})
 
 

@@ -3,6 +3,7 @@
 import pytest
 from noctaya_api import names
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.plan.gateway_plan import optional_settings
 from noctaya_cli.local.plan.remote import without_fallback
 from noctaya_cli.local.plan.service_plan import ServicePlan
 
@@ -15,7 +16,7 @@ REMOTE = "hosted: {url: 'http://127.0.0.1:1/v1'}"
 
 
 def limits(plan: ServicePlan) -> tuple[str | None, str | None]:
-    variables = plan.endpoint.optional
+    variables = optional_settings(plan.endpoint)
     return variables.get(names.ENV_CONCURRENCY), variables.get(names.ENV_ENGINE_ROOM)
 
 
@@ -79,8 +80,8 @@ def test_the_option_of_run(host: Host, engine: str, flag: str, room: str | None)
 @pytest.mark.parametrize("wait", ["0s", "5s"])
 def test_overflow_goes_with_its_fallback(host: Host, wait: str) -> None:
     plan = host.plans(models_file(host, f"fallback: hosted, overflowAfter: {wait}"))[0]
-    assert plan.endpoint.optional[names.ENV_OVERFLOW_AFTER] == wait
-    assert names.ENV_OVERFLOW_AFTER not in without_fallback(plan).endpoint.optional
+    assert optional_settings(plan.endpoint)[names.ENV_OVERFLOW_AFTER] == wait
+    assert names.ENV_OVERFLOW_AFTER not in optional_settings(without_fallback(plan).endpoint)
 
 
 @pytest.mark.parametrize(

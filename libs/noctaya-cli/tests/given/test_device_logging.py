@@ -3,8 +3,6 @@
 import platform
 
 import pytest
-from noctaya_api import names
-from noctaya_api.messages.model_description import parse_description
 from noctaya_cli.local.plan.loading import make_plans
 
 from .conftest import Host
@@ -24,5 +22,5 @@ def test_an_engine_with_an_accelerator_logs_its_devices(
     llama(host, *devices)
     (plan,) = make_plans(host.options("a.gguf", env=RAM), path=host.path)
     assert plan.container.process_environment(port=1, base={}).get(VERBOSITY) == level
-    description = parse_description(plan.endpoint.optional[names.ENV_MODEL_DESCRIPTION])
+    description = plan.endpoint.served.description
     assert bool(description.device_memory) is bool(devices)

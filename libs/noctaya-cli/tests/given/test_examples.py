@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_cli.local.plan.gateway_plan import optional_settings
 from noctaya_cli.local.plan.planning import Provisions, plan_probes, plan_service
 from noctaya_cli.manifests.rendering import PlanError
 from noctaya_cli.models.engines import GGUF_FAMILIES, PROGRAMS
@@ -69,7 +70,7 @@ def test_a_given_model_recovers_too_and_is_spared_while_busy(host: Host, family:
     probes = plan.container.probes
     path = "/metrics" if family is Family.TEI else FAMILIES[family].health_path
     assert (probes.liveness.action.path, probes.spares_busy) == (path, True)
-    assert plan.endpoint.optional["NOCTAYA_STALL_TIMEOUT"] == "10m0s"
+    assert optional_settings(plan.endpoint)["NOCTAYA_STALL_TIMEOUT"] == "10m0s"
 
 
 def test_a_runtime_without_a_family_is_not_taken_for_vllm(host: Host) -> None:

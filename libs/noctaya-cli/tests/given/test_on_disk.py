@@ -11,7 +11,7 @@ from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 import pytest
-from noctaya_api.messages.model_description import ModelDescription, parse_description
+from noctaya_api.messages.model_description import ModelDescription
 from noctaya_api.messages.turns import Activity
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.directory.request_files import RequestFiles
@@ -299,7 +299,7 @@ def test_only_complete_models_are_listed(host: Host) -> None:
 def test_the_gateway_learns_what_the_model_can_do_as_it_is_served(host: Host) -> None:
     def described(*arguments: str) -> ModelDescription:
         (plan,) = host.plans("ollama://llama3:8b", *arguments)
-        return parse_description(plan.endpoint.optional["NOCTAYA_MODEL_DESCRIPTION"])
+        return plan.endpoint.served.description
 
     parts = {"template": b"{{ .Tools }}", "params": b'{"num_ctx": 5000, "stop": ["$a"], "num_gpu": 1}'}
     pull(host, **parts)

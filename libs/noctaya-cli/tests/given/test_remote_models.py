@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from noctaya_api import names
-from noctaya_cli.local.plan.gateway_plan import Route, service_document
+from noctaya_cli.local.plan.gateway_plan import Route, optional_settings, service_document
 from noctaya_cli.local.plan.loading import start_warnings
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.start.dry_run import dry_run
@@ -39,7 +39,7 @@ async def test_edits_of_remote_models_and_fallbacks_restart_no_engine(host: Host
     run = Followed(host, "models:\n  chat: chat.gguf\n")
     engine = run["chat"].engine
     assert not await run.edit(BOTH + "aliases: {cloud: hosted}")
-    optional = run["chat"].endpoint.optional
+    optional = optional_settings(run["chat"].endpoint)
     assert (run["chat"].fallback, run["chat"].engine) == ("hosted", engine)
     assert (optional[names.ENV_FALLBACK_AFTER], optional[names.ENV_REQUESTS_TO_WAKE]) == ("500ms", "3")
     written = document(run["hosted"])
@@ -75,7 +75,7 @@ async def test_a_remote_model_waits_for_its_key_file_and_outlasts_a_rotation(hos
     assert "the key file does not exist" in run.options.left_out["hosted"]
     assert KEY not in repr((run.reloader.state(), start_warnings(run.plans, run.options)))
     # Without its fallback, the first request must start the model.
-    assert names.ENV_REQUESTS_TO_WAKE not in run["chat"].endpoint.optional
+    assert names.ENV_REQUESTS_TO_WAKE not in optional_settings(run["chat"].endpoint)
     await run.edit(BOTH)
     (host.folder / "hosted.key").unlink()
     await run.edit(BOTH + "\n")

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from noctaya_api import names
 from noctaya_cli.local.inputs.options import RunOptions
+from noctaya_cli.local.plan.gateway_plan import optional_settings
 from noctaya_cli.local.reload.stated_access import StatedAccess, access_of_entries, access_of_manifests
 from noctaya_cli.models.on_disk.model_files import as_known
 
@@ -147,7 +148,9 @@ async def test_refused_manifests_take_away_too(edited: Edited) -> None:
     await edited.wait()
     one, _, hosted = edited.plans
     assert (one.fallback, one.aliases, hosted.aliases) == ("", {"fast": ("one",)}, {})
-    assert {plan.endpoint.optional[names.ENV_CORS_ORIGINS] for plan in edited.plans} == {"https://a.example"}
+    assert {optional_settings(plan.endpoint)[names.ENV_CORS_ORIGINS] for plan in edited.plans} == {
+        "https://a.example"
+    }
     assert {plan.endpoint.api_key_file for plan in edited.plans} == {edited.root / "api-keys"}
     edited.write("gateway", "kind: [")
     await edited.wait()

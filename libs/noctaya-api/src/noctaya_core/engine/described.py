@@ -41,9 +41,10 @@ _FLAGS: Final = (
 )
 
 
-def description_environment(service: LLMService, family: Family, line: CommandLine) -> dict[str, str]:
-    """Make the gateway's variable from the service's annotation and its engine's flags; empty if they say
-    nothing. The runtime and the flags win, since they may have been edited after the annotation was written.
+def describe_model(service: LLMService, family: Family, line: CommandLine) -> ModelDescription:
+    """Describe a model by the service's annotation and its engine's flags.
+
+    The runtime and the flags win, since they may have been edited after the annotation was written.
     """
     known = _read(service.metadata.annotations.get(names.ANNOTATION_DESCRIPTION, ""))
     if len(known.text().encode()) > LARGEST_ANNOTATION:
@@ -59,7 +60,12 @@ def description_environment(service: LLMService, family: Family, line: CommandLi
     if more := [word for option, word in _FLAGS if word not in has and option in given]:
         words = dict.fromkeys(each for each in (*has, *more) if each != "completion")
         stated |= {"capabilities": None, "flagged": tuple(words)[:MOST_WORDS]}
-    described = known.model_copy(update=stated)
+    return known.model_copy(update=stated)
+
+
+def description_environment(service: LLMService, family: Family, line: CommandLine) -> dict[str, str]:
+    """Return the gateway's variable with the model's description; empty if nothing is known."""
+    described = describe_model(service, family, line)
     return {} if described == NO_DESCRIPTION else {names.ENV_MODEL_DESCRIPTION: described.text()}
 
 
@@ -98,13 +104,12 @@ def with_idle_time(variables: dict[str, str], scaling: Scaling) -> dict[str, str
     return variables | {names.ENV_MODEL_DESCRIPTION: described.text()}
 
 
-def with_pin(variables: dict[str, str], keep: Keep | None) -> dict[str, str]:
-    """Put the end of a pin into the description among a gateway's variables."""
+def with_pin(description: ModelDescription, keep: Keep | None) -> ModelDescription:
+    """Put the end of a pin into a description."""
     if keep is None or keep.asleep:
-        return variables
+        return description
     end = NO_END if keep.until is None else min(round(keep.until.timestamp()), NO_END)
-    described = _read(variables.get(names.ENV_MODEL_DESCRIPTION, "")).model_copy(update={"pinned_until": end})
-    return variables | {names.ENV_MODEL_DESCRIPTION: described.text()}
+    return description.model_copy(update={"pinned_until": end})
 
 
 def _read(text: str) -> ModelDescription:

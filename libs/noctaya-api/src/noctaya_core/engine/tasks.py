@@ -17,15 +17,21 @@ def command_line(engine: EnginePlan) -> CommandLine:
     return CommandLine((*engine.command, *engine.args), env)
 
 
-def task_environment(task: Task | None, family: Family, line: CommandLine) -> dict[str, str]:
-    """The gateway's variable with the model's task, then those that its engine may answer too, by itself or
-    by a flag such as `--embeddings`. Empty if the task is unknown."""
+def served_tasks(task: Task | None, family: Family, line: CommandLine) -> tuple[Task, ...]:
+    """List the model's task, then those that its engine may answer too, by itself or by a flag such as
+    `--embeddings`. Empty if the task is unknown."""
     if task is None:
-        return {}
+        return ()
     traits = FAMILIES[family]
     flagged = traits.settings(line).tasks
     tasks = (task, *traits.side_tasks.get(task, ()), *(() if task in flagged else sorted(flagged)))
-    return {names.ENV_TASKS: ",".join(dict.fromkeys(tasks))}
+    return tuple(dict.fromkeys(tasks))
+
+
+def task_environment(task: Task | None, family: Family, line: CommandLine) -> dict[str, str]:
+    """Return the gateway's variable with the `served_tasks`; empty if the task is unknown."""
+    tasks = served_tasks(task, family, line)
+    return {names.ENV_TASKS: ",".join(tasks)} if tasks else {}
 
 
 def stated_task(variables: Mapping[str, str]) -> str:

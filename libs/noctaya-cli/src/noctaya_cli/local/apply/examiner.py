@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
-from noctaya_api.duration import parse_duration
+from noctaya_api.duration import parse_duration_ns
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.keep import time_text
 from noctaya_api.messages.suspects import Symptom
@@ -123,8 +123,9 @@ class Examiner:
 
     def _symptoms_that_count(self, replica: Replica) -> set[Symptom]:
         plan = self._plan()
-        settings = {**plan.endpoint.optional, **self._machine.gateway_overrides}
-        stall_timeout = parse_duration(settings.get(names.ENV_STALL_TIMEOUT) or "0s")
+        given = self._machine.gateway_overrides.get(names.ENV_STALL_TIMEOUT)
+        planned = plan.endpoint.options.stall_timeout_ns
+        stall_timeout = planned if given is None else parse_duration_ns(given or "0s")
         has_answered = self._has_answered_probe and not replica.is_outdated
         return symptoms_that_count(
             knows_probe=has_answered or plan.family not in {"", Family.CUSTOM},

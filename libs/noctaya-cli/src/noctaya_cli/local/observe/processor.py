@@ -1,7 +1,5 @@
 """Notices that an engine which was planned for accelerators has become ready on the CPU."""
 
-from noctaya_api import names
-from noctaya_api.messages.model_description import parse_description
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.cpu_only import cpu_only_line
 from noctaya_core.engine.settings import CommandLine
@@ -18,7 +16,7 @@ def check_processor(plan: ServicePlan, replica: Replica) -> str:
     """Set the `cpu_line` of a ready replica. Return a warning if that is news."""
     container = plan.container
     line = CommandLine((*container.command, *container.arguments), dict(container.environment))
-    description = parse_description(plan.endpoint.optional.get(names.ENV_MODEL_DESCRIPTION, ""))
+    description = plan.endpoint.served.description
     # The GPU of a Mac has the vendor `cpu`.
     is_for_cpu = plan.turns.vendor == Vendor.CPU and not description.device_memory
     if is_for_cpu or replica.cpu_line or keeps_weights_in_ram(line):

@@ -3,7 +3,6 @@
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api.names import ENV_SERVICE_NAME
 from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_core.engine.families import FAMILIES
@@ -48,13 +47,12 @@ def plan_command(model: CommandModel, service: LLMService, here: Provisions) -> 
 
 def _with_own_name(plan: ServicePlan, model: CommandModel) -> ServicePlan:
     """Keep the model's name in the lists of models, which otherwise show what its server calls it."""
-    optional = dict(plan.endpoint.optional)
-    served = optional.get(ENV_SERVICE_NAME, plan.name)
+    served = plan.endpoint.served.name or plan.name
     if served == plan.name:
         return plan
     llama_server = FAMILIES[Family.LLAMACPP].program
     if served.startswith(str(model.folder)) and llama_server and any(map(llama_server.search, model.words)):
         # It answers to any name, and only some builds list the whole path of the weights.
-        del optional[ENV_SERVICE_NAME]
-        return replace(plan, endpoint=replace(plan.endpoint, optional=optional))
+        unnamed = replace(plan.endpoint.served, name="")
+        return replace(plan, endpoint=replace(plan.endpoint, served=unnamed))
     return replace(plan, aliases={plan.name: (plan.name,)})

@@ -13,6 +13,7 @@ from noctaya_api import names
 from noctaya_api.aliases import Targets, alias_fields
 from noctaya_api.duration import format_duration
 from noctaya_api.keep import Keep
+from noctaya_api.messages.model_description import NO_DESCRIPTION
 from noctaya_api.messages.prompt_cache import SAVE_SECONDS
 from noctaya_api.messages.variants import DOCUMENT_FIELD, VariantTable
 from noctaya_api.v1alpha1.llmservice_scaling import AccessLog
@@ -27,7 +28,12 @@ from noctaya_cli.local.plan.engine_environment import engine_key_file
 from noctaya_cli.local.plan.ports import LOOPBACK, PortPool, check_free
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
-from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
+from noctaya_cli.local.plan.service_plan import (
+    ContainerPlan,
+    EndpointPlan,
+    ServedModel,
+    ServicePlan,
+)
 
 EXIT_ALLOWANCE = 10.0
 """Seconds the gateway gets beyond its own drain budget before it is killed."""
@@ -159,7 +165,7 @@ def plan_gateway(
 
 def access_log(services: Sequence[ServicePlan]) -> AccessLog:
     """The fullest access log that one of the services asks for."""
-    logs = {service.endpoint.optional.get(names.ENV_ACCESS_LOG, AccessLog.COLD) for service in services}
+    logs = {service.endpoint.options.access_log for service in services}
     return next((choice for choice in AccessLog if choice in logs), AccessLog.COLD)
 
 
@@ -185,11 +191,10 @@ def service_document(
             aliases=service.aliases,
             environment=environment,
         )
-    settings = with_pin(service_settings(service, directory), route.keep) | dict(overrides)
+    settings = service_settings(service, directory, keep=route.keep) | dict(overrides)
     if route.supervisor_port is not None:
         settings[names.ENV_STANDBY_PORT] = str(route.supervisor_port)
         settings[names.ENV_STANDBY_TOKEN_FILE] = str(token_file(directory))
-    models = (settings.get(names.ENV_SERVICE_NAME, ""), *settings.get(names.ENV_MODEL_IDS, "").split(","))
     document |= {"name": service.name, "namespace": service.namespace}
     if route.left_out:
         settings[names.ENV_PREWARMING_FILE] = str(left_out_notice_file(directory))
@@ -201,7 +206,7 @@ def service_document(
         settings[names.ENV_PREWARMING_FILE] = str(removed_notice_file(directory))
     else:
         document |= {
-            "models": [name for name in models if name],
+            "models": _model_names(service.endpoint.served, overrides),
             **alias_fields(service.aliases, service.name),
             "hosts": [f"{service.name}.localhost"],
             "catchAll": not (service.aliases or route.by_name),
@@ -213,17 +218,28 @@ def service_document(
     return document | document_settings(settings)
 
 
+def _model_names(served: ServedModel, overrides: Mapping[str, str]) -> list[str]:
+    """List the names that the engine serves, unless `--gateway-env` gives others."""
+    first = overrides.get(names.ENV_SERVICE_NAME, served.name)
+    given = overrides.get(names.ENV_MODEL_IDS)
+    others = served.other_names if given is None else given.split(",")
+    return [name for name in (first, *others) if name]
+
+
 def _remote_settings(endpoint: EndpointPlan, overrides: Mapping[str, str]) -> dict[str, str]:
     """Return a remote model's variables. The overrides describe engines, whose key must not leave."""
     files = {
         names.ENV_CLIENT_API_KEY_FILE: overrides.get(names.ENV_CLIENT_API_KEY_FILE) or endpoint.api_key_file,
         names.ENV_ENGINE_API_KEY_FILE: endpoint.engine_key_file,
     }
-    return {name: str(path) for name, path in files.items() if path} | dict(endpoint.optional)
+    settings = {name: str(path) for name, path in files.items() if path} | endpoint.options.environment()
+    if endpoint.remote_ca_file is not None:
+        settings[names.ENV_REMOTE_CA_FILE] = str(endpoint.remote_ca_file)
+    return settings
 
 
-def service_settings(service: ServicePlan, directory: Path) -> dict[str, str]:
-    """What the manifest says of one service, as variables of the gateway."""
+def service_settings(service: ServicePlan, directory: Path, *, keep: Keep | None = None) -> dict[str, str]:
+    """What the manifest says of one service, as variables of the gateway. `keep` is the pin in force."""
     endpoint = service.endpoint
     settings = {
         names.ENV_BACKEND_URL: BACKEND,
@@ -246,7 +262,28 @@ def service_settings(service: ServicePlan, directory: Path) -> dict[str, str]:
     # These differ during an edit. Clients must not reach the files of the former or the next engine.
     if service.container.saves_slots or service.prompt_cache.is_used:
         settings[names.ENV_PROMPT_CACHE_DIR] = str(exchange_folder(directory, service.name))
-    return {**settings, **endpoint.optional}
+    return settings | optional_settings(endpoint, keep=keep)
+
+
+def optional_settings(endpoint: EndpointPlan, *, keep: Keep | None = None) -> dict[str, str]:
+    """Return the variables that are set only where a plan departs from the gateway's own defaults."""
+    served, line = endpoint.served, endpoint.line
+    description = with_pin(served.description, keep)
+    settings = {
+        names.ENV_WAKE_PATHS: ",".join(served.wake_paths),
+        names.ENV_ALLOWED_ADMIN_PATHS: ",".join(endpoint.allowed_admin_paths),
+        **endpoint.fallback.environment(),
+        names.ENV_CONCURRENCY: line.concurrency,
+        names.ENV_ENGINE_ROOM: line.room,
+        names.ENV_ENGINE_PRIORITIES: line.priorities,
+        names.ENV_SERVICE_NAME: served.name,
+        names.ENV_MODEL_IDS: ",".join(served.other_names),
+        names.ENV_ADAPTER_SEPARATOR: served.adapter_separator,
+        names.ENV_MODEL_DESCRIPTION: "" if description == NO_DESCRIPTION else description.text(),
+        names.ENV_TASKS: ",".join(served.tasks),
+        names.ENV_FIXED_MODEL: "true" if endpoint.has_fixed_model else "",
+    }
+    return endpoint.options.environment() | {name: str(value) for name, value in settings.items() if value}
 
 
 def address(host: str, port: int) -> str:

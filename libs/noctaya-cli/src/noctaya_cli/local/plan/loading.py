@@ -7,7 +7,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from noctaya_api.aliases import Targets
-from noctaya_api.names import ENV_FIXED_MODEL
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.families import FAMILIES
@@ -261,8 +260,7 @@ def _plan_given(
 
 def _with_fixed_model(plan: ServicePlan) -> ServicePlan:
     """Make the gateway refuse the requests that would change what the models file defines."""
-    optional = {**plan.endpoint.optional, ENV_FIXED_MODEL: "true"}
-    return replace(plan, endpoint=replace(plan.endpoint, optional=optional))
+    return replace(plan, endpoint=replace(plan.endpoint, has_fixed_model=True))
 
 
 def _plan_written(

@@ -22,22 +22,22 @@ from noctaya_api.v1alpha1.llmgateway import CaRef
 from noctaya_api.v1alpha1.llmservice_scaling import EngineKeyRef, SecretKeyRef
 from noctaya_api.v1alpha1.llmservice_update import UpdatePolicy
 from noctaya_api.v1alpha1.vendor import Vendor
-from noctaya_core.engine.described import description_environment, with_idle_time
+from noctaya_core.engine.described import (
+    describe_model,
+    idle_seconds,
+)
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.options import options
 from noctaya_core.engine.plan import EnginePlan
-from noctaya_core.engine.priorities import priority_environment
+from noctaya_core.engine.priorities import follows_priorities
 from noctaya_core.engine.probes import engine_probes, health_path
-from noctaya_core.engine.room import room_environment
+from noctaya_core.engine.room import stated_room
 from noctaya_core.engine.settings import CommandLine
 from noctaya_core.engine.storage import Storage
-from noctaya_core.engine.tasks import command_line, task_environment
+from noctaya_core.engine.tasks import command_line, served_tasks
 from noctaya_core.gateway_environment import (
-    adapter_environment,
-    concurrency_environment,
-    fallback_environment,
-    model_environment,
-    optional_environment,
+    EndpointOptions,
+    Fallback,
 )
 from noctaya_core.scaling.keep_warm import warm_stay
 from noctaya_core.scaling.schedules import parse_schedules
@@ -60,6 +60,8 @@ from noctaya_cli.local.plan.service_plan import (
     PORT_VARIABLE,
     ContainerPlan,
     EndpointPlan,
+    LinePlan,
+    ServedModel,
     ServicePlan,
     StandbyPlan,
     TurnPolicy,
@@ -340,24 +342,14 @@ def plan_endpoint(
     """What the gateway of the service is told; raises PlanError."""
     endpoint, scaling = service.spec.endpoint, service.spec.scaling
     client_keys = endpoint.authentication.secret_ref if endpoint.authentication is not None else None
-    family = runtime.spec.family
     return EndpointPlan(
         max_queue=endpoint.max_queue,
         cold_start_mode=endpoint.cold_start.mode,
-        optional=optional_environment(endpoint, runtime.spec)
-        | fallback_environment(endpoint)
-        | concurrency_environment(scaling)
-        | room_environment(runtime.spec.family, replace(line, env={**os.environ, **line.env}))
-        | priority_environment(
-            service.spec.model.task,
-            family,
-            line,
-            lambda: (provisions.build or installed_build(family, os.environ)).version,
-        )
-        | model_environment(engine.models)
-        | adapter_environment(engine.adapter_separator)
-        | with_idle_time(description_environment(service, runtime.spec.family, line), scaling)
-        | task_environment(service.spec.model.task, runtime.spec.family, line),
+        allowed_admin_paths=tuple(runtime.spec.allowed_admin_paths or ()),
+        options=EndpointOptions.of(endpoint),
+        fallback=Fallback.of(endpoint),
+        served=_plan_served_model(service, runtime, engine, line),
+        line=_plan_line(service, runtime.spec.family, provisions, line),
         heartbeat_interval=endpoint.cold_start.heartbeat_interval.seconds,
         activation_timeout=scaling.activation_timeout.seconds,
         drain_timeout=scaling.drain_timeout.seconds,
@@ -369,6 +361,34 @@ def plan_endpoint(
         engine_key_file=locate_key(
             service, endpoint.engine_key_ref, provisions, place="spec.endpoint.engineKeyRef"
         ),
+    )
+
+
+def _plan_served_model(
+    service: LLMService, runtime: InferenceRuntime, engine: EnginePlan, line: CommandLine
+) -> ServedModel:
+    family = runtime.spec.family
+    name, *others = engine.models or [""]
+    description = describe_model(service, family, line)
+    return ServedModel(
+        name=name,
+        other_names=tuple(each for each in others if "," not in each),  # a gateway splits the list at commas
+        adapter_separator=engine.adapter_separator,
+        wake_paths=tuple(runtime.spec.wake_paths or ()),
+        tasks=served_tasks(service.spec.model.task, family, line),
+        description=description.model_copy(update={"sleep_after": idle_seconds(service.spec.scaling)}),
+    )
+
+
+def _plan_line(service: LLMService, family: Family, provisions: Provisions, line: CommandLine) -> LinePlan:
+    def read_version() -> tuple[int, ...]:
+        return (provisions.build or installed_build(family, os.environ)).version
+
+    has_priorities = follows_priorities(service.spec.model.task, family, line, read_version)
+    return LinePlan(
+        concurrency=service.spec.scaling.concurrency or 0,
+        room=stated_room(family, replace(line, env={**os.environ, **line.env})),
+        priorities=family if has_priorities else None,
     )
 
 

@@ -5,14 +5,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from noctaya_api import names
 from noctaya_api.aliases import Targets
 from noctaya_api.v1alpha1 import LLMGateway
 from noctaya_api.v1alpha1.llmgateway import RemoteModel
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint
 from noctaya_api.v1alpha1.task import Task
-from noctaya_core.engine.tasks import stated_task
-from noctaya_core.gateway_environment import optional_environment
+from noctaya_core.gateway_environment import EndpointOptions, Fallback
 from noctaya_core.manifests.loading import Manifests, printable
 from noctaya_core.remote_models import fallback_problem, remote_problems
 
@@ -28,9 +26,6 @@ from noctaya_cli.text.notes import Level, Note, note, warning
 
 FALLBACK = "fallback"
 """The code of the notes on fallbacks."""
-_VARIABLES = frozenset(
-    {names.ENV_FALLBACK, names.ENV_FALLBACK_AFTER, names.ENV_OVERFLOW_AFTER, names.ENV_REQUESTS_TO_WAKE}
-)
 
 
 def plan_remotes(written: Manifests, options: RunOptions) -> list[ServicePlan]:
@@ -52,16 +47,15 @@ def _of_gateway(gateway: LLMGateway, secrets: Mapping[str, Path]) -> Iterator[Se
     spec, here = gateway.spec, Provisions(secrets=secrets)
     clients = spec.authentication.secret_ref if spec.authentication else None
     for name, remote in spec.remote_models.items():
-        optional = optional_environment(Endpoint(authentication=spec.authentication, cors=spec.cors))
-        if ca_file := locate_key(gateway, remote.ca_ref, here, place=f"spec.remoteModels.{name}.caRef"):
-            optional[names.ENV_REMOTE_CA_FILE] = str(ca_file.absolute())
+        ca_file = locate_key(gateway, remote.ca_ref, here, place=f"spec.remoteModels.{name}.caRef")
         endpoint = EndpointPlan(
             public=bool(remote.public),
             api_key_file=locate_key(gateway, clients, here, place="spec.authentication.secretRef"),
             engine_key_file=locate_key(
                 gateway, remote.key_ref, here, place=f"spec.remoteModels.{name}.keyRef"
             ),
-            optional=optional,
+            remote_ca_file=ca_file.absolute() if ca_file else None,
+            options=EndpointOptions.of(Endpoint(authentication=spec.authentication, cors=spec.cors)),
         )
         plan = _plan(name, gateway.namespace, remote, endpoint)
         in_clear = plain_http_warning(remote.url) if remote.key_ref else ""
@@ -90,12 +84,12 @@ def with_fallbacks(plans: Sequence[ServicePlan]) -> list[ServicePlan]:
 def _with_fallback(plan: ServicePlan, other: ServicePlan | None) -> ServicePlan:
     if not plan.fallback:
         return plan
-    optional = plan.endpoint.optional
+    own_task = plan.endpoint.served.tasks[:1]
     if other is None:
         problem = f"this run doesn't serve {plan.fallback}"
-    elif stated_task(other.endpoint.optional) in {Task.EMBED, Task.RERANK}:
+    elif other.endpoint.served.task in {Task.EMBED, Task.RERANK}:
         problem = f"{other.name} is an embedder or reranker"
-    elif not (problem := fallback_problem(plan.name, other.name, [stated_task(optional)], [other.name])):
+    elif not (problem := fallback_problem(plan.name, other.name, own_task, [other.name])):
         return replace(plan, notes=(*plan.notes, *_notes(other)))
     said = warning(FALLBACK, f"it has no fallback for now: {problem}")
     return replace(without_fallback(plan), notes=(*plan.notes, said))
@@ -103,8 +97,7 @@ def _with_fallback(plan: ServicePlan, other: ServicePlan | None) -> ServicePlan:
 
 def without_fallback(plan: ServicePlan) -> ServicePlan:
     """Return the plan of a model whose requests all wait for the model itself."""
-    optional = {name: value for name, value in plan.endpoint.optional.items() if name not in _VARIABLES}
-    return replace(plan, endpoint=replace(plan.endpoint, optional=optional))
+    return replace(plan, endpoint=replace(plan.endpoint, fallback=Fallback()))
 
 
 def with_alias_notes(plans: Sequence[ServicePlan], aliases: Targets) -> list[ServicePlan]:

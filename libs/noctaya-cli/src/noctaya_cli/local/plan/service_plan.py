@@ -7,10 +7,10 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Protocol
 
-from noctaya_api import names
 from noctaya_api.aliases import Targets
 from noctaya_api.keep import Keep
 from noctaya_api.messages.adapters import Location, WantedAdapter
+from noctaya_api.messages.model_description import NO_DESCRIPTION, ModelDescription
 from noctaya_api.messages.standby import EngineSettings
 from noctaya_api.model_source import ALL_FILES, FileFilter
 from noctaya_api.turn_limits import YIELD_TIMEOUT
@@ -18,9 +18,11 @@ from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmgateway import RemoteModel
 from noctaya_api.v1alpha1.llmservice_variants import Variant
+from noctaya_api.v1alpha1.task import Task
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.adapters import AdapterSupport, EngineAdapters
 from noctaya_core.engine.expansion import expand, expand_environment
+from noctaya_core.gateway_environment import EndpointOptions, Fallback
 from noctaya_core.scaling.schedules import Window
 
 from noctaya_cli.fit.size import Size
@@ -142,8 +144,40 @@ class ContainerPlan:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ServedModel:
+    """What the gateway knows of the engine's model. It changes only together with the engine."""
+
+    name: str = ""
+    """What the engine calls it; empty if the gateway lists the service's own name."""
+    other_names: tuple[str, ...] = ()
+    adapter_separator: str = ""
+    """For an engine that is asked for an adapter as the model's name, this, and the adapter's name."""
+    wake_paths: tuple[str, ...] = ()
+    tasks: tuple[Task, ...] = ()
+    """The model's own task, then those that its engine answers too; empty if the task is unknown."""
+    description: ModelDescription = NO_DESCRIPTION
+
+    @property
+    def task(self) -> Task | None:
+        """The model's own task; None if it is unknown."""
+        return self.tasks[0] if self.tasks else None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LinePlan:
+    """How the gateway fills a replica with requests. This follows the engine's arguments."""
+
+    concurrency: int = 0
+    """The owner's limit on the requests at once, which overrides `room`; 0 for none."""
+    room: int = 0
+    """The requests at once that the engine's arguments state; 0 if they state none."""
+    priorities: Family | None = None
+    """The family of an engine that follows the gateway's priorities."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class EndpointPlan:
-    """What the gateway needs to know. Durations are seconds."""
+    """What the gateway needs to know. gateway_plan.py turns it into variables. Durations are seconds."""
 
     max_queue: int = 100
     cold_start_mode: str = "keepalive"
@@ -156,8 +190,14 @@ class EndpointPlan:
     engine_key_file: Path | None = None
     sends_run_key: bool = False
     """Whether the engine asks for the key that the run made."""
-    optional: Mapping[str, str] = field(default_factory=dict)
-    """Gateway variables that the manifest sets beyond the gateway's own defaults."""
+    remote_ca_file: Path | None = None
+    allowed_admin_paths: tuple[str, ...] = ()
+    has_fixed_model: bool = False
+    """Whether the gateway refuses the requests that would change what the models file defines."""
+    options: EndpointOptions = field(default_factory=EndpointOptions)
+    fallback: Fallback = field(default_factory=Fallback)
+    served: ServedModel = ServedModel()
+    line: LinePlan = LinePlan()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -316,7 +356,7 @@ class ServicePlan:
     @property
     def fallback(self) -> str:
         """The name of the model that answers while this service can't; empty if there is none."""
-        return self.endpoint.optional.get(names.ENV_FALLBACK, "")
+        return self.endpoint.fallback.model
 
     @property
     def engine(self) -> tuple[object, ...]:

@@ -3,12 +3,10 @@
 import secrets
 from typing import Final
 
-from noctaya_api import names
 from noctaya_api.conditions import ObservationReason
 from noctaya_api.messages import probe
 from noctaya_api.messages.probe import Finding, Mode, Outcome, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_status import EngineFailure
-from noctaya_core.engine.tasks import stated_task
 from noctaya_core.turns import Obstacle
 from noctaya_core.update.failure import FINAL_CRASHES, PROBE_FAILED, SILENT, Failure, describe_finding
 from noctaya_core.update.states import Seen
@@ -75,8 +73,8 @@ class Try:
         return ProbeNotice(
             id=self._id,
             mode=mode,
-            model=endpoint.optional.get(names.ENV_SERVICE_NAME, self.plan.name),
-            task=stated_task(endpoint.optional) or None,
+            model=endpoint.served.name or self.plan.name,
+            task=endpoint.served.task,
             baseline=baseline,
             hold_seconds=endpoint.activation_timeout,
             replicas=tuple(

@@ -17,7 +17,7 @@ from noctaya_api.v1alpha1.base import ObjectMeta
 from noctaya_api.v1alpha1.llmgateway import LLMGatewaySpec, RemoteModel
 from noctaya_api.v1alpha1.llmservice import LLMServiceSpec
 from noctaya_api.v1alpha1.llmservice_scaling import Endpoint, EngineKeyRef, SecretKeyRef
-from noctaya_core.gateway_environment import optional_environment
+from noctaya_core.gateway_environment import EndpointOptions
 from noctaya_core.manifests.files import STANDARD_INPUT, UnusableFile, read_text
 from noctaya_core.manifests.readable import mapping, readable
 from noctaya_service.text.yaml_documents import YamlError, read_documents
@@ -51,8 +51,8 @@ class Grant:
     """The URL of a remote model, its name there, and the file with its key."""
     keys: Path | None = None
     """The keys that clients need, if a manifest names them."""
-    variables: Mapping[str, str] = field(default_factory=dict)
-    """The gateway's variables for its endpoint."""
+    options: EndpointOptions = field(default_factory=EndpointOptions)
+    """Those of its endpoint, with the limits on keys and the origins."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -205,5 +205,5 @@ def _grant_of(endpoint: Endpoint, secrets: Mapping[str, Path]) -> Grant:
     return Grant(
         fallback=endpoint.fallback or "",
         keys=_file_of(keys, secrets),
-        variables=optional_environment(endpoint),
+        options=EndpointOptions.of(endpoint),
     )

@@ -11,7 +11,6 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import NamedTuple, Protocol
 
-from noctaya_api import names
 from noctaya_api.duration import format_duration
 from noctaya_core.manifests.loading import ManifestError
 from noctaya_service.process.threads import in_daemon_thread
@@ -38,19 +37,6 @@ RETRY_INTERVAL = 5.0
 """Seconds between attempts at a refused edit, which may only lack a key file or a directory."""
 LONGEST_RETRY = 300.0
 """For models of a models file that can't be had, the interval doubles up to this."""
-ENGINE_SETTINGS = frozenset(
-    {
-        names.ENV_SERVICE_NAME,
-        names.ENV_MODEL_IDS,
-        names.ENV_ADAPTER_SEPARATOR,
-        names.ENV_WAKE_PATHS,
-        names.ENV_TASKS,
-        names.ENV_MODEL_DESCRIPTION,
-    }
-)
-"""The gateway's variables that describe the engine, and so change only together with it."""
-_LINE_SETTINGS = frozenset({names.ENV_CONCURRENCY, names.ENV_ENGINE_ROOM, names.ENV_ENGINE_PRIORITIES})
-"""These follow the engine's arguments. Those of the next engine could overfill the running engine."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,9 +75,6 @@ def compare(before: Sequence[ServicePlan], after: Sequence[ServicePlan]) -> Chan
 
 def with_engine_of(running: ServicePlan, wanted: ServicePlan) -> ServicePlan:
     """`wanted` with the engine of `running`: keys, aliases and limits don't wait for a download."""
-    kept = ENGINE_SETTINGS | _LINE_SETTINGS
-    optional = {name: value for name, value in wanted.endpoint.optional.items() if name not in kept}
-    optional |= {name: value for name, value in running.endpoint.optional.items() if name in kept}
     scaling, standby = wanted.scaling, running.standby
     if running.standby is not None and wanted.standby is not None:
         standby = replace(running.standby, service=wanted.standby.service)
@@ -133,7 +116,8 @@ def with_engine_of(running: ServicePlan, wanted: ServicePlan) -> ServicePlan:
             health_path=running.endpoint.health_path,
             engine_key_file=running.endpoint.engine_key_file,
             sends_run_key=running.endpoint.sends_run_key,
-            optional=optional,
+            served=running.endpoint.served,
+            line=running.endpoint.line,  # that of the next engine could overfill the running engine
         ),
     )
 

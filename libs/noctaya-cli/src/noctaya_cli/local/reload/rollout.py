@@ -2,10 +2,10 @@
 
 from dataclasses import replace
 
-from noctaya_api import names
+from noctaya_api.messages.model_description import NO_DESCRIPTION
 
-from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.reload.reloader import ENGINE_SETTINGS, with_engine_of
+from noctaya_cli.local.plan.service_plan import LinePlan, ServicePlan
+from noctaya_cli.local.reload.reloader import with_engine_of
 from noctaya_cli.models.on_disk.model_files import as_known
 
 
@@ -18,22 +18,31 @@ def can_serve_together(running: ServicePlan, wanted: ServicePlan) -> bool:
 
 def _common(plan: ServicePlan) -> tuple[object, ...]:
     endpoint = plan.endpoint
-    settings = {name: endpoint.optional.get(name) for name in ENGINE_SETTINGS - {names.ENV_MODEL_DESCRIPTION}}
+    served = replace(endpoint.served, description=NO_DESCRIPTION)
     model = plan.model, plan.weights, plan.engine_store, plan.family
     access = endpoint.health_path, endpoint.engine_key_file, endpoint.sends_run_key
-    return model, access, settings, plan.turns.device_names
+    return model, access, served, plan.turns.device_names
 
 
 def during_rollout(former: ServicePlan, wanted: ServicePlan) -> ServicePlan:
     """Return the gateway's plan while both engines serve. Neither may get more than its room."""
     plan = with_engine_of(former, wanted)
-    optional = dict(plan.endpoint.optional)
-    both = former.endpoint.optional, wanted.endpoint.optional
-    for name in (names.ENV_ENGINE_ROOM, names.ENV_CONCURRENCY):
-        if any(name in each for each in both):
-            # A gateway's concurrency overrides the room that the other engine states.
-            limits = (each.get(name) or each.get(names.ENV_ENGINE_ROOM) for each in both)
-            optional[name] = min(filter(None, limits), key=int)
-    if names.ENV_ENGINE_PRIORITIES not in wanted.endpoint.optional:
-        optional.pop(names.ENV_ENGINE_PRIORITIES, None)
-    return replace(plan, endpoint=replace(plan.endpoint, optional=optional))
+    line = _line_for_both(former.endpoint.line, wanted.endpoint.line)
+    return replace(plan, endpoint=replace(plan.endpoint, line=line))
+
+
+def _line_for_both(former: LinePlan, wanted: LinePlan) -> LinePlan:
+    concurrency = 0
+    if former.concurrency or wanted.concurrency:
+        # A gateway's concurrency overrides the room that the other engine states.
+        concurrency = _lowest(former.concurrency or former.room, wanted.concurrency or wanted.room)
+    return LinePlan(
+        concurrency=concurrency,
+        room=_lowest(former.room, wanted.room),
+        priorities=former.priorities if wanted.priorities else None,
+    )
+
+
+def _lowest(*limits: int) -> int:
+    """Return the lowest limit, where 0 stands for none."""
+    return min(filter(None, limits), default=0)

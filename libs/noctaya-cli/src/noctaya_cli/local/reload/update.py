@@ -11,7 +11,6 @@ from noctaya_api.conditions import ObservationReason
 from noctaya_api.keep import time_text
 from noctaya_api.messages.probe import Mode, Outcome, ProbeNotice
 from noctaya_api.v1alpha1.llmservice_update import GoodRevision, UpdateState, UpdateStatus
-from noctaya_core.engine.tasks import stated_task
 from noctaya_core.update.baseline import baseline_for_update, is_missed_too, probed_path
 from noctaya_core.update.failure import PROBE_FAILED, Failure, describe_finding, is_same_failure
 from noctaya_core.update.states import (
@@ -142,7 +141,7 @@ class Update:
         """The paths at which the revision that runs must not fail or refuse the probe."""
         if self._good is None or self.is_rolled_back:
             return ()
-        tasks = {stated_task(plan.endpoint.optional) for plan in (self._good.plan, self._wanted)}
+        tasks = {plan.endpoint.served.task for plan in (self._good.plan, self._wanted)}
         return baseline_for_update(
             self._probed_path,
             self._client_paths,

@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from noctaya_api import names
 from noctaya_api.aliases import Targets
 
 from noctaya_cli.local.inputs.options import RunOptions
@@ -22,7 +21,6 @@ from noctaya_cli.local.reload.grants import Grant, Grants
 from noctaya_cli.planner.manifests import hub_aliases
 from noctaya_cli.views.origin import Origin
 
-_LIMITS: Final = (names.ENV_KEY_REQUESTS_PER_MINUTE, names.ENV_KEY_CONCURRENT_REQUESTS)
 _CHANGED: Final = "its entry has changed in an edit that is refused"
 
 
@@ -98,14 +96,18 @@ def _server_of(plan: ServicePlan) -> object:
 
 def _with_access(plan: ServicePlan, grant: Grant, *, is_whole: bool) -> ServicePlan:
     """Take the keys, limits and origins of a model from the manifests."""
-    optional = dict(plan.endpoint.optional)
-    if is_whole:  # otherwise the origins may come from an LLMGateway that can't be read
-        optional.pop(names.ENV_CORS_ORIGINS, None)
-    optional |= {
-        name: value for name, value in grant.variables.items() if name in (*_LIMITS, names.ENV_CORS_ORIGINS)
-    }
+    before, granted = plan.endpoint.options, grant.options
+    origins = granted.cors_origins
+    if origins is None and not is_whole:  # they may come from an LLMGateway that can't be read
+        origins = before.cors_origins
+    options = replace(
+        before,
+        key_requests_per_minute=granted.key_requests_per_minute or before.key_requests_per_minute,
+        key_concurrent_requests=granted.key_concurrent_requests or before.key_concurrent_requests,
+        cors_origins=origins,
+    )
     keys = grant.keys or plan.endpoint.api_key_file
-    return replace(plan, endpoint=replace(plan.endpoint, api_key_file=keys, optional=optional))
+    return replace(plan, endpoint=replace(plan.endpoint, api_key_file=keys, options=options))
 
 
 def is_read(options: RunOptions, *, file: Grants, manifests: Grants) -> bool:

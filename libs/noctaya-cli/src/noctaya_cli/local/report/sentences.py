@@ -6,7 +6,6 @@ from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.settings import CommandLine
-from noctaya_core.engine.tasks import stated_task
 from rich.filesize import decimal
 
 from noctaya_cli.local.journal.events import Event, EventKind, note_event
@@ -139,7 +138,7 @@ def curl_line(plan: ServicePlan, *, url: str, keyed: bool) -> str:
         family for family, traits in FAMILIES.items() if traits.program and traits.program.search(line)
     )
     family = next(programs, Family.CUSTOM)
-    task = stated_task(plan.endpoint.optional) or _likely_task(line.replace("=", " ").split(), family)
+    task = plan.endpoint.served.task or _likely_task(line.replace("=", " ").split(), family)
     if plan.is_command and family is Family.CUSTOM and not task:
         return f"curl {listing_arguments(url=url, keyed=keyed)}"
     # After `noctaya run ADAPTER`, the base's answer would pass for the adapter's.

@@ -11,9 +11,10 @@ from typing import Any, NamedTuple
 
 from noctaya_api import names
 from noctaya_api.conditions import ConditionType, KeepReason, ObservationReason, Phase, Reason, StepReason
-from noctaya_api.duration import format_duration
+from noctaya_api.duration import format_duration, format_duration_ns
 from noctaya_api.gateway_services import ListedService, ListedStandby
 from noctaya_api.keep import Keep, time_text
+from noctaya_api.messages.model_description import NO_DESCRIPTION
 from noctaya_api.messages.standby import SupervisorState
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.llmservice_status import (
@@ -29,7 +30,6 @@ from noctaya_api.v1alpha1.llmservice_update import UpdateStatus
 from noctaya_api.v1alpha1.llmservice_variants import VariantStatus
 from noctaya_core.activation_timeline import swap_fields, wake_record
 from noctaya_core.engine.slow_load import SHORTEST_SLOW_LOAD, usual_load
-from noctaya_core.engine.tasks import stated_task
 from noctaya_core.turns.messages import CALLED_OFF
 from noctaya_core.update.states import PENDING
 from noctaya_service.demand.need import LOAD
@@ -41,7 +41,7 @@ from noctaya_cli.local.directory.runs import Needs, RunningService
 from noctaya_cli.local.journal.events import Event, EventKind
 from noctaya_cli.local.journal.timeline import Activation, Mark
 from noctaya_cli.local.judge.trouble import Failure, Trouble
-from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.plan.service_plan import EndpointPlan, ServicePlan
 from noctaya_cli.local.replicas.ending import describe_ending, exit_code_of
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.report.sentences import describe
@@ -157,6 +157,7 @@ class ServiceStatus:
     def published(self) -> RunningService:
         """The service as the run's file has it."""
         listed, plan = self.listed, self.plan
+        description = plan.endpoint.served.description
         return RunningService(
             namespace=plan.namespace,
             name=plan.name,
@@ -184,8 +185,8 @@ class ServiceStatus:
             family=plan.family,
             engine_version=plan.engine_version,
             flags=public_flags(*plan.container.command, *plan.container.arguments),
-            concurrency=int(plan.endpoint.optional.get(names.ENV_CONCURRENCY, 0)),
-            description=plan.endpoint.optional.get(names.ENV_MODEL_DESCRIPTION, ""),
+            concurrency=plan.endpoint.line.concurrency,
+            description="" if description == NO_DESCRIPTION else description.text(),
             origin=plan.origin,
             without_room=self.without_room,
             events=tuple(
@@ -238,9 +239,7 @@ def object_of(status: ServiceStatus) -> dict[str, Any]:
     plan, scaling = status.plan, status.plan.scaling
     has_several = scaling.maximum > 1
     spec = {
-        "model": _present(
-            {"source": {"uri": plan.model}, "task": stated_task(plan.endpoint.optional) or None}
-        ),
+        "model": _present({"source": {"uri": plan.model}, "task": plan.endpoint.served.task}),
         "scaling": _present(
             {
                 "max": scaling.maximum,
@@ -255,15 +254,7 @@ def object_of(status: ServiceStatus) -> dict[str, Any]:
                 "standby": None if scaling.standby is None else format_duration(scaling.standby),
             }
         ),
-        "endpoint": _present(
-            {
-                "maxQueue": plan.endpoint.max_queue,
-                "fallback": plan.fallback or None,
-                "fallbackAfter": plan.endpoint.optional.get(names.ENV_FALLBACK_AFTER),
-                "overflowAfter": plan.endpoint.optional.get(names.ENV_OVERFLOW_AFTER),
-                "requestsToWake": int(plan.endpoint.optional.get(names.ENV_REQUESTS_TO_WAKE, 0)) or None,
-            }
-        ),
+        "endpoint": _endpoint(plan.endpoint),
         "variants": list(status.variants.spec) or None,
     }
     annotations = {names.ANNOTATION_KEEP: plan.keep.text} if plan.keep is not None else {}
@@ -295,6 +286,20 @@ def object_of(status: ServiceStatus) -> dict[str, Any]:
         "spec": _present(spec),
         "status": _present(fields),
     }
+
+
+def _endpoint(endpoint: EndpointPlan) -> dict[str, Any]:
+    fallback = endpoint.fallback
+    overflow_after = fallback.overflow_after_ns
+    return _present(
+        {
+            "maxQueue": endpoint.max_queue,
+            "fallback": fallback.model or None,
+            "fallbackAfter": format_duration_ns(fallback.after_ns) if fallback.after_ns else None,
+            "overflowAfter": None if overflow_after is None else format_duration_ns(overflow_after),
+            "requestsToWake": None if fallback.requests_to_wake == 1 else fallback.requests_to_wake,
+        }
+    )
 
 
 def _timestamp(unix_time: float) -> str:
