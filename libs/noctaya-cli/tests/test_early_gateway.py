@@ -9,9 +9,9 @@ from pathlib import Path
 
 import psutil
 import pytest
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.gateway import launcher as launching
 from noctaya_cli.local.gateway.launcher import GatewayLauncher
-from noctaya_cli.local.replicas.child import Exit
 from noctaya_kit import until
 from noctaya_kit.preloaded import ForkedChild
 

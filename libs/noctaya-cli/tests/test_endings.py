@@ -1,9 +1,8 @@
 """What `status.lastFailure` says of each way in which an engine's process can end."""
 
 import pytest
-from noctaya_cli.local.judge.trouble import Failure
-from noctaya_cli.local.replicas.child import Exit
-from noctaya_cli.local.replicas.ending import Detached, Ending, NeverReady, NotStarted, Unhealthy
+from noctaya_cli.local.facts.ending import Detached, Ending, Exit, NeverReady, NotStarted, Unhealthy
+from noctaya_cli.local.facts.failure import Failure
 from noctaya_cli.local.report.status import failure_fields
 
 ADVICE = "exit code 0 before it was ready; keep the server in the foreground, without & or -d"

@@ -12,6 +12,7 @@ import httpx
 import pytest
 from noctaya_api.gateway_services import ListedRemote, ListedService, ServiceList, ServiceState
 from noctaya_cli.local.directory.machine import Machine
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.gateway.process import Documents, Gateway, make_gateway
 from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.journal.timeline import TimelineRecorder
@@ -19,7 +20,6 @@ from noctaya_cli.local.observe.gateway_watch import GatewayWatch
 from noctaya_cli.local.plan.gateway_plan import Route, plan_gateway
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable
 from noctaya_cli.local.plan.service_plan import ContainerPlan
-from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_kit import eventually
 from noctaya_kit.listener import stream_server

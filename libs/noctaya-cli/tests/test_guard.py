@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from noctaya_cli.local.replicas.child import CommandFailed, Exit, GuardedChild, spawn_guarded, start_guard
+from noctaya_cli.local.facts.ending import Exit
+from noctaya_cli.local.replicas.child import CommandFailed, GuardedChild, spawn_guarded, start_guard
 from noctaya_kit import eventually, until
 
 from .conftest import MODEL, is_alive

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_cli.fit.size import Capacity, Memory, Size
-from noctaya_cli.local.judge.trouble import Lack, find_lack
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.memory import experience
 from noctaya_cli.local.memory.experience import (
     FAILURE_SECONDS,
@@ -19,10 +19,10 @@ from noctaya_cli.local.memory.experience import (
     foreign_use,
     key_of,
 )
+from noctaya_cli.local.memory.lack import Lack, find_lack
 from noctaya_cli.local.memory.reading import Reader, amd_allocations
 from noctaya_cli.local.plan.scaling_policy import ScalingPolicy
 from noctaya_cli.local.plan.service_plan import ContainerPlan, EndpointPlan, ServicePlan
-from noctaya_cli.local.replicas.child import Exit
 from noctaya_model_stub.device import Allocation, Device, Listing
 from noctaya_service.process.cgroup import memory_left
 

@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Collection, Mapping
 
 import pytest
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.journal.events import Event, EventLog
-from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.scaling.preload import Preloadable, Preloader
 from noctaya_kit.simulation.clock import now, virtual_time
 from noctaya_kit.simulation.run import Simulation, simulation

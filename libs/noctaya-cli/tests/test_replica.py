@@ -6,11 +6,10 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 
 import pytest
+from noctaya_cli.local.facts.ending import Detached, Exit, Unhealthy
 from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan
-from noctaya_cli.local.replicas.child import Exit
-from noctaya_cli.local.replicas.ending import Detached, Unhealthy
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_kit.simulation.fakes import FakeMachine
 

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from noctaya_api.gateway_services import FailingReplica, ListedReplica, ListedService, ServiceState
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.plan.probes import HttpGet, Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan
-from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.replicas.replica_set import ReplicaSet
 from noctaya_kit.simulation.fakes import FakeMachine
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from noctaya_cli.control.crowding import crowding
 from noctaya_cli.fit.size import Capacity, Memory, Size
-from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.scaling.room import Holding, Limits, MachineRoom, Need
 from noctaya_cli.views.memory import DeviceMemory, Holder
 from noctaya_core.turns import Obstacle

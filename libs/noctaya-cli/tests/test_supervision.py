@@ -13,13 +13,13 @@ from noctaya_api.v1alpha1 import LLMService
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_status import RECENT_ACTIVATIONS, ActivationRecord
 from noctaya_api.v1alpha1.vendor import Vendor
-from noctaya_cli.local.apply.supervision import Supervision
 from noctaya_cli.local.directory.machine import Machine
 from noctaya_cli.local.journal.events import Event, EventKind
 from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.plan.service_plan import ContainerPlan, StandbyPlan
 from noctaya_cli.local.report.status import record_of
+from noctaya_cli.local.scaling.supervision import Supervision
 from noctaya_cli.text.sizes import GIB
 from noctaya_core.activation_timeline import phases
 from noctaya_core.standby.engines import DEVICES

@@ -12,8 +12,8 @@ import pytest
 import typer.main
 from noctaya_api.keep import awake
 from noctaya_cli.local.directory.request_files import RequestFiles
-from noctaya_cli.local.judge.trouble import Failure
-from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.facts.ending import Exit
+from noctaya_cli.local.facts.failure import Failure
 from noctaya_cli.local.report.status import Phase
 from noctaya_cli.main import app
 from noctaya_core.engine.errors import known_cause

@@ -10,9 +10,9 @@ import pytest
 from noctaya_api.messages.prompt_cache import SAVE_SECONDS, EngineRecord
 from noctaya_cli.local.apply import cache_exchange as exchange
 from noctaya_cli.local.apply.cache_exchange import Exchange, sweep_regularly
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.plan.service_plan import DiskCache
 from noctaya_cli.local.prompt_cache import folders
-from noctaya_cli.local.replicas.child import Exit
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_kit.simulation.fakes import FakeMachine
 from noctaya_service.process.threads import in_daemon_thread

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from noctaya_api.turn_limits import MIN_IDLE
 from noctaya_cli.fit.size import Capacity, Memory, Size
-from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_kit.examples import seed_cases
 from noctaya_kit.simulation.clock import virtual_time
 from noctaya_kit.simulation.measuring import measure

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from unittest.mock import patch
 
-from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_kit.simulation.fakes import FakeChild
 from noctaya_prewarm.adapters import command, files
 from noctaya_prewarm.process.run import Run

@@ -13,7 +13,7 @@ import httpx
 import noctaya_service.externalscaler.server  # noqa: F401
 from noctaya_api import names
 from noctaya_cli.gateway_client import Page
-from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_gateway import lifecycle, wiring
 from noctaya_gateway.backends.pool import Pools
 from noctaya_gateway.bodies.budget import BufferBudget

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from noctaya_cli.fit.size import Size
-from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_kit.simulation.connections import Connection
 from noctaya_kit.simulation.hardware import Engine, Hardware
 

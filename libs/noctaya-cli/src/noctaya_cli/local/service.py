@@ -23,15 +23,15 @@ from noctaya_core.scaling.override import Override
 
 from noctaya_cli.local.apply.cache_exchange import Exchange
 from noctaya_cli.local.apply.examiner import Examiner
-from noctaya_cli.local.apply.supervision import Holds, Supervision
 from noctaya_cli.local.directory.gateway_files import GatewayFiles, asleep_notice, prewarm_notice, refusal
 from noctaya_cli.local.directory.machine import Machine, replica_logs
 from noctaya_cli.local.directory.request_files import RequestFiles
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.journal.events import EventKind, EventLog
 from noctaya_cli.local.journal.timeline import TimelineRecorder
-from noctaya_cli.local.judge.trouble import FailureWatch, Trouble
+from noctaya_cli.local.judge.trouble import Trouble
 from noctaya_cli.local.memory.watch import MemoryWatch
+from noctaya_cli.local.observe.failures import FailureWatch
 from noctaya_cli.local.observe.file_watch import FileWatch
 from noctaya_cli.local.observe.gateway_watch import GatewayWatch
 from noctaya_cli.local.observe.processor import check_processor
@@ -49,6 +49,7 @@ from noctaya_cli.local.scaling.keda import Keda, scaler_client
 from noctaya_cli.local.scaling.overrides import OverrideClock, Stopper
 from noctaya_cli.local.scaling.preload import Preloadable
 from noctaya_cli.local.scaling.rotation import Rotation
+from noctaya_cli.local.scaling.supervision import Holds, Supervision
 
 LONGEST_REST: Final = 600.0
 """Seconds after which a service that rests looks again, since what is known of its memory may expire."""

@@ -6,10 +6,11 @@ import signal
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.journal.events import EventKind
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.plan.probes import Probe
-from noctaya_cli.local.replicas.child import CommandFailed, Exit
+from noctaya_cli.local.replicas.child import CommandFailed
 from noctaya_cli.local.replicas.probing import ProbeFailed
 from noctaya_cli.local.replicas.replica import ReplicaHost
 

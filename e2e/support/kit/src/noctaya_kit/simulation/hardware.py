@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from noctaya_cli.fit.size import Capacity, Memory, Size
-from noctaya_cli.local.replicas.child import Exit
+from noctaya_cli.local.facts.ending import Exit
 
 from .fakes import FakeChild
 

@@ -22,9 +22,9 @@ from noctaya_cli.control.interface import Control
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.errors import ClusterError
 from noctaya_cli.gateway_client import ACTIVATIONS, SERVICES, GatewayClient
-from noctaya_cli.local.apply.supervision import CHECK_SLEEP_AFTER, POLICY_DELAY, policy_file
 from noctaya_cli.local.directory.request_files import RequestFiles
 from noctaya_cli.local.directory.runs import RunState
+from noctaya_cli.local.scaling.supervision import CHECK_SLEEP_AFTER, POLICY_DELAY, policy_file
 from noctaya_cli.responses import lines_of
 from noctaya_cli.views.service_view import ServiceView, view_of
 

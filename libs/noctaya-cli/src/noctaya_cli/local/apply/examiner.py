@@ -22,8 +22,8 @@ from noctaya_core.examination import Case, Standing, examine, symptoms_that_coun
 from noctaya_cli.local.directory.gateway_files import GatewayFiles
 from noctaya_cli.local.directory.machine import Machine, failed_log
 from noctaya_cli.local.journal.events import EventKind, EventLog
-from noctaya_cli.local.judge.trouble import keep_output
 from noctaya_cli.local.memory.gauge import Gauge
+from noctaya_cli.local.observe.failures import keep_output
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.local.replicas.replica_set import ReplicaSet

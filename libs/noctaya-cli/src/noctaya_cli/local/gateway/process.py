@@ -21,10 +21,12 @@ from noctaya_api.gateway_activations import ListedActivation
 from noctaya_api.gateway_services import ListedService
 from noctaya_api.messages.turns import Activity
 from noctaya_service.externalscaler.client import ExternalScalerClient
+from noctaya_service.usage.database import FILE_NAME
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.gateway_client import ACTIVATIONS, ACTIVITY, SERVICES, Page
 from noctaya_cli.local.directory.machine import Machine, write_atomically
+from noctaya_cli.local.facts.ending import Exit, describe_ending
 from noctaya_cli.local.journal.events import RUN, EventKind, EventLog
 from noctaya_cli.local.plan.gateway_plan import (
     Route,
@@ -38,12 +40,9 @@ from noctaya_cli.local.plan.gateway_plan import (
 from noctaya_cli.local.plan.ports import LOOPBACK, PortUnavailable, check_free, check_shared, display_host
 from noctaya_cli.local.plan.probes import TcpSocket
 from noctaya_cli.local.plan.service_plan import ContainerPlan, ServicePlan
-from noctaya_cli.local.replicas.child import Exit
-from noctaya_cli.local.replicas.ending import describe_ending
 from noctaya_cli.local.replicas.log_tail import LogFollower, bound_size, last_line
 from noctaya_cli.local.replicas.probing import ProbeFailed, connect
 from noctaya_cli.local.replicas.replica import Replica, ReplicaHost, ReplicaPhase
-from noctaya_cli.local.report.usage import usage_settings
 
 T = TypeVar("T")
 
@@ -486,7 +485,7 @@ def make_gateway(
     `operations` is the address for `/metrics` and `/noctaya/*`, if they have their own.
     """
     scaler_port = machine.ports.take()
-    overrides = usage_settings(machine.directory) | dict(machine.gateway_overrides)
+    overrides = _usage_settings(machine.directory) | dict(machine.gateway_overrides)
     if operations is not None:
         overrides[names.ENV_OPERATIONS_LISTEN_ADDR] = address(*operations)
     documents = Documents(machine.directory, overrides=machine.gateway_overrides)
@@ -514,6 +513,11 @@ def make_gateway(
         events=events,
         check_ports=check_ports,
     )
+
+
+def _usage_settings(directory: Path) -> dict[str, str]:
+    """The gateway's variables. With the run's name it records the end of a run that was killed."""
+    return {names.ENV_USAGE_DATABASE: str(directory.parent / FILE_NAME), names.ENV_GATEWAY_ID: directory.name}
 
 
 def problem_of(document: Path, log: Path) -> str:

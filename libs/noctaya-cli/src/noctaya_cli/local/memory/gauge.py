@@ -12,12 +12,12 @@ from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.fit.size import Size
+from noctaya_cli.local.facts.ending import Ending
 from noctaya_cli.local.journal.events import EventKind, EventLog
-from noctaya_cli.local.judge.trouble import Lack, find_lack
 from noctaya_cli.local.memory.experience import Experience, Store, corrected, key_of
+from noctaya_cli.local.memory.lack import Lack, find_lack
 from noctaya_cli.local.memory.reading import Reading, Usage
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.replicas.ending import Ending
 from noctaya_cli.local.replicas.log_tail import read_end
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.scaling.claim import Claim

@@ -6,16 +6,17 @@ import math
 import time
 from collections.abc import Callable, Sequence
 
+from noctaya_api.gateway_activations import ListedSwap
 from noctaya_api.gateway_services import ListedService, ListedStandby
 from noctaya_api.messages.standby import SupervisorState
 
+from noctaya_cli.local.facts.failure import Failure
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.journal.events import EventKind, EventLog
 from noctaya_cli.local.journal.timeline import TimelineRecorder
-from noctaya_cli.local.judge.trouble import Failure, Trouble, find_trouble, gateway_trouble
+from noctaya_cli.local.judge.trouble import Trouble, find_trouble, gateway_trouble
 from noctaya_cli.local.replicas.freeze import Signs, read_load
 from noctaya_cli.local.replicas.replica import Replica
-from noctaya_cli.local.report.sentences import describe_wake
 from noctaya_cli.views.gateway_problems import failed_fallback
 
 STATS_INTERVAL = 0.5
@@ -204,3 +205,13 @@ class GatewayWatch:
             if wall is not None and wall != self._reported.moments.get(name):
                 self._reported.moments[name] = wall
                 self._events.emit(kind, service=self._service, wall=wall)
+
+
+def describe_wake(swap: ListedSwap, *, seconds: float) -> str:
+    """A way back from standby that took `seconds`, with its phases."""
+    phases = [f"device wait {swap.device_wait_seconds:.2f}"]
+    if swap.other_sleep_seconds:
+        phases.append(f"sleep of {swap.other_model or 'another model'} {swap.other_sleep_seconds:.2f}")
+    phases.append(f"{'full start' if swap.full_start else 'wake'} {swap.wake_seconds:.2f}")
+    reason = f" ({swap.reason})" if swap.full_start and swap.reason else ""
+    return f"back from standby in {seconds:.2f} s: {', '.join(phases)}{reason}"

@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 
 from noctaya_core.adapter_search import FailedStart, Results, Search, after_failure, after_start, resumed
 
-from noctaya_cli.local.judge.trouble import Failure
+from noctaya_cli.local.facts.ending import describe_ending
+from noctaya_cli.local.facts.failure import Failure
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.reload.way_back import is_same_revision
-from noctaya_cli.local.replicas.ending import describe_ending
 from noctaya_cli.local.replicas.replica import ReplicaPhase
 from noctaya_cli.local.service import LocalService
 

@@ -11,10 +11,10 @@ from noctaya_core.turns import Obstacle
 from noctaya_core.update.failure import FINAL_CRASHES, PROBE_FAILED, SILENT, Failure, describe_finding
 from noctaya_core.update.states import Seen
 
-from noctaya_cli.local.judge import trouble
+from noctaya_cli.local.facts.ending import describe_ending, exit_code_of
+from noctaya_cli.local.facts.failure import Failure as ProcessFailure
 from noctaya_cli.local.plan.ports import LOOPBACK
 from noctaya_cli.local.plan.service_plan import ServicePlan
-from noctaya_cli.local.replicas.ending import describe_ending, exit_code_of
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.report.status import failure_fields
 from noctaya_cli.local.service import LocalService
@@ -155,7 +155,7 @@ def _failed_probe(finding: Finding) -> Failure | None:
     )
 
 
-def _failure_of(ended: trouble.Failure) -> Failure:
+def _failure_of(ended: ProcessFailure) -> Failure:
     verb = "failed:" if exit_code_of(ended.ending) is None else "ended with"
     return Failure(
         ObservationReason.CRASH_LOOP_BACK_OFF,

@@ -16,6 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from noctaya_cli.local.facts.ending import Exit
+
 GUARD = Path(__file__).with_name("guard.py")
 ORPHAN_GRACE = 5.0
 """Seconds between SIGTERM and SIGKILL when `noctaya` itself has died."""
@@ -23,26 +25,6 @@ ORPHAN_GRACE = 5.0
 
 class CommandFailed(Exception):
     """The command could not be executed at all (not found, not executable)."""
-
-
-@dataclass(frozen=True, slots=True)
-class Exit:
-    """How a process ended: an exit code, or the signal that killed it."""
-
-    code: int = 0
-    signal: int | None = None
-
-    @property
-    def clean(self) -> bool:
-        """Exit code 0."""
-        return self.signal is None and self.code == 0
-
-    def __str__(self) -> str:
-        if self.signal is None:
-            return f"exit code {self.code}"
-        with contextlib.suppress(ValueError):
-            return f"killed by {signal.Signals(self.signal).name}"
-        return f"killed by signal {self.signal}"
 
 
 class Child(Protocol):

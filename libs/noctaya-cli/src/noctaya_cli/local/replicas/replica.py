@@ -23,13 +23,7 @@ from noctaya_api.messages.prompt_cache import SAVE_SECONDS
 from noctaya_core.examination import Case
 
 from noctaya_cli.devices.host import oom_kills
-from noctaya_cli.local.journal.events import EventKind
-from noctaya_cli.local.plan.ports import LOOPBACK
-from noctaya_cli.local.plan.probes import Health
-from noctaya_cli.local.plan.service_plan import ContainerPlan
-from noctaya_cli.local.replicas.backoff import RESTART_FIRST, RestartBackoff
-from noctaya_cli.local.replicas.child import Child, CommandFailed, Spawn
-from noctaya_cli.local.replicas.ending import (
+from noctaya_cli.local.facts.ending import (
     Detached,
     Ending,
     NotStarted,
@@ -37,6 +31,12 @@ from noctaya_cli.local.replicas.ending import (
     describe_crash_loop,
     describe_ending,
 )
+from noctaya_cli.local.journal.events import EventKind
+from noctaya_cli.local.plan.ports import LOOPBACK
+from noctaya_cli.local.plan.probes import Health
+from noctaya_cli.local.plan.service_plan import ContainerPlan
+from noctaya_cli.local.replicas.backoff import RESTART_FIRST, RestartBackoff
+from noctaya_cli.local.replicas.child import Child, CommandFailed, Spawn
 from noctaya_cli.local.replicas.freeze import FreezeWatch, Signs
 from noctaya_cli.local.replicas.probing import Attempt, ProbeLoop, load_model
 

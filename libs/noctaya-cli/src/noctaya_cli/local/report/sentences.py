@@ -1,6 +1,5 @@
 """Events and downloads as short sentences for people, and a first request to paste into a shell. Pure."""
 
-from noctaya_api.gateway_activations import ListedSwap
 from noctaya_api.keep import Keep, time_text
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
@@ -99,16 +98,6 @@ def describe_keep(keep: Keep | None) -> str:
     end = f" until {time_text(keep.until)}" if keep.until is not None else ""
     unless = ", unless another model needs its device" if keep.yielding else ""
     return f"kept {State.ASLEEP if keep.asleep else State.AWAKE}{replicas}{end}{unless}"
-
-
-def describe_wake(swap: ListedSwap, *, seconds: float) -> str:
-    """A way back from standby that took `seconds`, with its phases."""
-    phases = [f"device wait {swap.device_wait_seconds:.2f}"]
-    if swap.other_sleep_seconds:
-        phases.append(f"sleep of {swap.other_model or 'another model'} {swap.other_sleep_seconds:.2f}")
-    phases.append(f"{'full start' if swap.full_start else 'wake'} {swap.wake_seconds:.2f}")
-    reason = f" ({swap.reason})" if swap.full_start and swap.reason else ""
-    return f"back from standby in {seconds:.2f} s: {', '.join(phases)}{reason}"
 
 
 def progress_parts(progress: DownloadProgress) -> list[str]:

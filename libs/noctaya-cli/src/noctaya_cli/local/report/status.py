@@ -38,11 +38,12 @@ from pydantic.alias_generators import to_camel
 from noctaya_cli.fit.size import Size
 from noctaya_cli.local.directory.gateway_files import prewarm_failure
 from noctaya_cli.local.directory.runs import Needs, RunningService
+from noctaya_cli.local.facts.ending import describe_ending, exit_code_of
+from noctaya_cli.local.facts.failure import Failure
 from noctaya_cli.local.journal.events import Event, EventKind
 from noctaya_cli.local.journal.timeline import Activation, Mark
-from noctaya_cli.local.judge.trouble import Failure, Trouble
+from noctaya_cli.local.judge.trouble import Trouble
 from noctaya_cli.local.plan.service_plan import EndpointPlan, ServicePlan
-from noctaya_cli.local.replicas.ending import describe_ending, exit_code_of
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.report.sentences import describe
 from noctaya_cli.text.flags import public_flags

@@ -15,7 +15,6 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
-from noctaya_api import names
 from noctaya_api.gateway_services import ListedStandby
 from noctaya_api.v1alpha1.llmservice_usage import SpanState, UsageStatus
 from noctaya_api.v1alpha1.vendor import Vendor
@@ -82,11 +81,6 @@ class UsageHistory:
             await (asyncio.sleep(RETRY_INTERVAL) if self._writer.failing else self._changed.wait())
             self._changed.clear()
             await self._writer.flush()
-
-
-def usage_settings(directory: Path) -> dict[str, str]:
-    """The gateway's variables. With the run's name it records the end of a run that was killed."""
-    return {names.ENV_USAGE_DATABASE: str(directory.parent / FILE_NAME), names.ENV_GATEWAY_ID: directory.name}
 
 
 def _rates(usage: UsageStatus) -> Rates:

@@ -21,8 +21,9 @@ from noctaya_service.weights.hub_cache import repository_folder
 from rich.filesize import decimal
 
 from noctaya_cli.errors import ModelUnavailable
+from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.plan.service_plan import Download
-from noctaya_cli.local.replicas.child import Child, CommandFailed, Exit, spawn_guarded
+from noctaya_cli.local.replicas.child import Child, CommandFailed, spawn_guarded
 from noctaya_cli.models.on_disk.hub_cache import agent_environment
 from noctaya_cli.models.on_disk.mounts import MountHangs, read_briefly
 from noctaya_cli.weights.inspection import AGENT_COMMAND, agent_failure

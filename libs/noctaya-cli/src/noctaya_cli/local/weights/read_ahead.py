@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, Protocol
 
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_core.read_ahead.reader import free_memory, read_ahead
@@ -19,7 +19,7 @@ from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.plan.loaded_files import loaded_files
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.replica import ReplicaPhase
-from noctaya_cli.local.service import LocalService
+from noctaya_cli.local.scaling.preload import Preloadable
 
 LOOK_INTERVAL: Final = 0.25
 """Seconds between two looks during a start, since not every end of a start has an event."""
@@ -28,6 +28,18 @@ _MAPPING_FAMILIES: Final = {Family.LLAMACPP, Family.OLLAMA}
 """These engines map their weights as soon as they run, so only a head start helps them."""
 _COPYING_FAMILIES: Final = {Family.VLLM, Family.SGLANG}
 """Once loaded, these engines need nothing of the page cache."""
+
+
+class Service(Protocol):
+    """What reading ahead needs to know of a service."""
+
+    @property
+    def plan(self) -> ServicePlan:
+        """The plan of its next engine."""
+
+    @property
+    def preloadable(self) -> Preloadable:
+        """Its replicas and its claim on room."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +53,7 @@ class Start:
     waiting_since: float = -math.inf
 
 
-def start_of(service: LocalService) -> Start | None:
+def start_of(service: Service) -> Start | None:
     """Describe a service's start; None if it has none. A wake from standby is no start."""
     plan = service.plan
     parts = service.preloadable
@@ -73,7 +85,7 @@ def _place_in_line(start: Start) -> tuple[bool, bool, float]:
     return not start.is_loading, not start.has_room, start.waiting_since
 
 
-def _reserve(plan: ServicePlan, services: Sequence[LocalService]) -> int:
+def _reserve(plan: ServicePlan, services: Sequence[Service]) -> int:
     """Count the host memory that a start will take: the engine's, and that of models that go on standby."""
     reserve = 0 if plan.family in _MAPPING_FAMILIES else plan.turns.memory
     for service in services:
@@ -83,7 +95,7 @@ def _reserve(plan: ServicePlan, services: Sequence[LocalService]) -> int:
     return reserve
 
 
-def _needs_page_cache(service: LocalService) -> bool:
+def _needs_page_cache(service: Service) -> bool:
     """Tell whether a model stays awake on an engine that may compute from mapped weights."""
     parts = service.preloadable
     is_leaving = parts.claim is not None and not parts.claim.staying
@@ -94,7 +106,7 @@ class ReadAhead:
     """Keeps a thread reading for the start that `choose` names. `services` returns those that don't rest."""
 
     def __init__(
-        self, services: Callable[[], Sequence[LocalService]], events: EventLog, environment: Mapping[str, str]
+        self, services: Callable[[], Sequence[Service]], events: EventLog, environment: Mapping[str, str]
     ) -> None:
         self._services = services
         self._environment = environment

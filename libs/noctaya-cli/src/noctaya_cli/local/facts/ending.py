@@ -4,9 +4,29 @@ The replica records the cause, and the rules for failures and for memory read it
 calls `describe_ending`.
 """
 
+import contextlib
+import signal
 from dataclasses import dataclass
 
-from noctaya_cli.local.replicas.child import Exit
+
+@dataclass(frozen=True, slots=True)
+class Exit:
+    """How a process ended: an exit code, or the signal that killed it."""
+
+    code: int = 0
+    signal: int | None = None
+
+    @property
+    def clean(self) -> bool:
+        """Exit code 0."""
+        return self.signal is None and self.code == 0
+
+    def __str__(self) -> str:
+        if self.signal is None:
+            return f"exit code {self.code}"
+        with contextlib.suppress(ValueError):
+            return f"killed by {signal.Signals(self.signal).name}"
+        return f"killed by signal {self.signal}"
 
 
 @dataclass(frozen=True, slots=True)

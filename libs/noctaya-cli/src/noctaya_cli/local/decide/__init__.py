@@ -1,0 +1,1 @@
+"""Chooses the effects for a judgment, and what waiting clients hear. Pure."""

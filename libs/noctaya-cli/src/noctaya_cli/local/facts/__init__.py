@@ -1,0 +1,1 @@
+"""What is known about a service at one moment, as frozen values. Pure."""

@@ -1,0 +1,79 @@
+"""Remembers how the engines of a service have failed, and keeps their output for `noctaya logs --failed`."""
+
+import contextlib
+import time
+from dataclasses import replace
+from pathlib import Path
+
+from noctaya_core.engine.errors import error_line, known_cause, log_excerpt
+
+from noctaya_cli.local.directory.machine import failed_log, write_atomically
+from noctaya_cli.local.facts.ending import Ending, NeverReady, describe_ending
+from noctaya_cli.local.facts.failure import Failure
+from noctaya_cli.local.journal.events import EventKind
+from noctaya_cli.local.journal.timeline import TimelineRecorder
+from noctaya_cli.local.replicas.log_tail import read_end
+from noctaya_cli.local.replicas.replica import Replica
+
+KEPT_BYTES = 1 << 20
+
+
+def keep_output(replica: Replica, file: Path) -> str:
+    """Return the output of a replica's last process, and replace `file` with it."""
+    output = read_end(replica.log, start=replica.log_start, limit=KEPT_BYTES)
+    with contextlib.suppress(OSError):  # a full disk loses the copy, and the error line is still shown
+        write_atomically(file, f"{replica.name}\n{output}")
+    return output
+
+
+def record_failure(replica: Replica, ending: Ending, *, keep_in: Path) -> Failure:
+    """The failure of a replica's last process, whose output replaces the file `keep_in`."""
+    output = keep_output(replica, keep_in)
+    said = error_line(output)
+    return Failure(
+        replica=replica.name,
+        ending=ending,
+        said=said,
+        log=log_excerpt(output),
+        cause=known_cause(said),
+        at=time.time(),
+        of_start=not replica.was_ready or replica.crash_looping,
+    )
+
+
+class FailureWatch:
+    """`last` is the failure of the service that is still news, if there is one."""
+
+    def __init__(self, service: str, *, directory: Path, timelines: TimelineRecorder) -> None:
+        self.last: Failure | None = None
+        self._service = service
+        self._log = failed_log(directory, service)
+        self._timelines = timelines
+
+    def replica_event(self, kind: EventKind, replica: Replica, *, start_limit: float | None) -> None:
+        """Follow a replica. `start_limit` is the seconds it had to become ready; None if it was held back."""
+        if kind is EventKind.REPLICA_READY:
+            self.last = None
+        elif kind is EventKind.REPLICA_EXITED and replica.ending is not None:
+            self._failed(replica, replica.ending)
+        elif kind is EventKind.REPLICA_GONE and start_limit is not None:
+            self._gone(replica, limit=start_limit)
+
+    def spec_changed(self) -> None:
+        """The last failure no longer predicts the next start."""
+        self.last = self.last and replace(self.last, of_start=False)
+
+    def _failed(self, replica: Replica, ending: Ending) -> None:
+        """A replica's process has ended by itself, or failed a probe."""
+        self.last = record_failure(replica, ending, keep_in=self._log)
+        if (activation := self._timelines.last(self._service)) is not None and not activation.ready:
+            activation.obstacle = f"{replica.name}: {describe_ending(ending)}"
+
+    def _gone(self, replica: Replica, *, limit: float) -> None:
+        """A replica is gone for lack of demand. It has failed if it was not ready within `limit` seconds."""
+        activation = self._timelines.last(self._service)
+        if activation is None or activation.ready or not activation.placed:
+            return
+        known = self.last is not None and self.last.replica == replica.name
+        if not known and time.monotonic() - activation.placed >= limit:
+            self._failed(replica, NeverReady(limit))
