@@ -10,7 +10,7 @@ from noctaya_api.keep import time_text
 from noctaya_api.messages.suspects import Stage, SuspectReplica, Symptom
 from noctaya_api.v1alpha1.llmservice_repair import ReplacedEngine
 from noctaya_core.examination import Standing, examine, symptoms_that_count
-from noctaya_core.replacement import pause_left, replacements_in_a_row
+from noctaya_core.replacement import count_with, pause_left, replacements_in_a_row
 
 ADDRESS = "10.0.0.7:8000"
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -89,7 +89,11 @@ def test_pauses_grow_up_to_a_limit_and_are_forgotten_after_two_hours(count: int,
     last = ReplacedEngine(pod="chat-1", time=time_text(NOW), reason="EngineSilent", message="", count=count)
     after_pause = NOW + timedelta(seconds=pause + 1)
 
-    assert pause_left(last, NOW) == pause
-    assert pause_left(last, after_pause) == 0
+    assert pause_left(last, NOW, ready_at=NOW.timestamp()) == pause
+    assert pause_left(last, after_pause, ready_at=NOW.timestamp()) == 0
+    assert count_with(last, ready_at=NOW.timestamp()) == last.count + 1
+    ready_before = NOW.timestamp() - 1  # it went bad together with the replaced one
+    assert pause_left(last, NOW, ready_at=ready_before) == 0
+    assert count_with(last, ready_at=ready_before) == last.count
     assert replacements_in_a_row(last, after_pause) == count
     assert replacements_in_a_row(last, NOW + timedelta(hours=2)) == 0

@@ -31,9 +31,28 @@ def replacements_in_a_row(last: ReplacedEngine | None, now: datetime) -> int:
     return last.count if last is not None and _age(last, now) < RETURNS_WITHIN else 0
 
 
-def pause_left(last: ReplacedEngine | None, now: datetime) -> float:
-    """Count the seconds until the next engine may be replaced. The pause doubles with each replacement."""
+def turned_ready_after(last: ReplacedEngine, ready_at: float) -> bool:
+    """Tell whether a replica has turned ready since a replacement. `ready_at` is Unix time.
+
+    If such a replica breaks, the fault has returned. An older one went bad together with the replaced one.
+    """
+    return ready_at >= datetime.fromisoformat(last.time).timestamp()
+
+
+def count_with(last: ReplacedEngine | None, *, ready_at: float) -> int:
+    """Count the replacements in a row, with this replica's. Replicas that went bad together count once."""
     if last is None:
+        return 1
+    has_returned = turned_ready_after(last, ready_at)
+    return last.count + 1 if has_returned else last.count
+
+
+def pause_left(last: ReplacedEngine | None, now: datetime, *, ready_at: float) -> float:
+    """Count the seconds until a broken replica may be replaced.
+
+    The pause doubles each time that the fault returns. Replicas that went bad together have none.
+    """
+    if last is None or not turned_ready_after(last, ready_at):
         return 0.0
     doublings = min(last.count - 1, 16)  # a larger power could overflow
     pause = min(FIRST_PAUSE * 2.0**doublings, LONGEST_PAUSE)

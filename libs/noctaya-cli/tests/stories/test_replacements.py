@@ -167,6 +167,22 @@ async def test_the_pauses_grow_while_the_fault_returns_and_an_edit_ends_them() -
 
 
 @simulated
+async def test_replicas_that_go_bad_together_are_replaced_without_a_pause_and_count_once() -> None:
+    async with served(small={"minReplicas": 3, "maxReplicas": 3}) as stage:
+        await asyncio.sleep(60)
+        engines = stage.engines("small")
+        assert len(engines) == 3
+        await stage.go_bad("small", Fault.ERRORS)
+        deadline = now() + 55
+        while now() < deadline:
+            await asyncio.gather(*(stage.answer("small", patience=5) for _ in engines))
+            await asyncio.sleep(2)
+        assert set(stage.computer.replaced_engines()) == set(engines)
+        (service,) = (await stage.computer.state()).services
+        assert service.object["status"]["repair"]["replaced"]["count"] == 1
+
+
+@simulated
 async def test_an_engine_that_keeps_failing_for_lack_of_memory_gets_the_gpu_to_itself() -> None:
     async with served(chat={}, small={}) as stage:
         await stage.answer("small")

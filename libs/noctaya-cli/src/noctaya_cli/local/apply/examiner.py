@@ -84,17 +84,24 @@ class Examiner:
         outdone = self._replicas.judge(stats, now=now.timestamp())
         live = self._replicas.live
         broken = [(each, each.case) for each in live if each.case and each.case.standing is Standing.BROKEN]
-        pause = replacement.pause_left(self._last, now)
-        self._announce_pause(pause if broken and len(broken) == len(live) else 0.0)
-        if pause:
-            return False
+        pauses = {each: self._pause_left(each, now) for each, _ in broken}
+        self._announce_pause(min(pauses.values()) if broken and len(broken) == len(live) else 0.0)
 
-        if broken:
-            self._replace_broken(*broken[0], now)
-        elif outdone is not None:
-            self._record(outdone, ObservationReason.REQUESTS_FAILING, replacement.FAILED_BY_COMPARISON, now)
-            outdone.stop(drain=self._plan().endpoint.drain_timeout)
-        return bool(broken or outdone)
+        if due := [(each, case) for each, case in broken if not pauses[each]]:
+            self._replace_broken(*due[0], now)
+            return True
+        if broken or outdone is None or self._pause_left(outdone, now):
+            return False
+        self._record(outdone, ObservationReason.REQUESTS_FAILING, replacement.FAILED_BY_COMPARISON, now)
+        outdone.stop(drain=self._plan().endpoint.drain_timeout)
+        return True
+
+    def _pause_left(self, replica: Replica, now: datetime) -> float:
+        return replacement.pause_left(self._last, now, ready_at=replica.ready_at)
+
+    def _recent(self, now: datetime) -> ReplacedEngine | None:
+        """Return the last replacement, unless it is too long ago to be for the same fault."""
+        return self._last if replacement.replacements_in_a_row(self._last, now) else None
 
     def _follow_cases(self, stats: ListedService) -> None:
         busy = {each.address for each in stats.replicas if each.requests}
@@ -142,7 +149,8 @@ class Examiner:
             self._files.forget_failures()
 
     def _replace_broken(self, replica: Replica, case: Case, now: datetime) -> None:
-        has_returned = replacement.replacements_in_a_row(self._last, now) > 0
+        last = self._recent(now)
+        has_returned = last is not None and replacement.turned_ready_after(last, replica.ready_at)
         self._record(replica, replacement.reason_of(case), replacement.cause_of(case), now)
         if has_returned and self._gauge is not None:
             self._gauge.retry_with_more_room(replica)
@@ -151,7 +159,7 @@ class Examiner:
 
     def _record(self, replica: Replica, reason: str, cause: str, now: datetime) -> None:
         service = self._plan().name
-        count = replacement.replacements_in_a_row(self._last, now) + 1
+        count = replacement.count_with(self._recent(now), ready_at=replica.ready_at)
         message = replacement.describe_replacement(f"engine {replica.name}", cause, count)
         output = keep_output(replica, failed_log(self._machine.directory, service))
         self._last = ReplacedEngine(

@@ -12,6 +12,7 @@ What the kubelet does for the container of a Pod, for a local process. One task,
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -138,6 +139,8 @@ class Replica:
         """Why its process has not started the engine yet; empty if it has, or if there is none."""
         self.was_ready = False
         """Whether its current or last process has ever been ready."""
+        self.ready_at = 0.0
+        """The Unix time at which it last turned ready."""
         self.cpu_line = ""
         """The line in which its process says that it serves from the CPU in place of its accelerators."""
         self.is_outdated = False
@@ -495,6 +498,7 @@ class Replica:
         if health.ready and self.phase is not ReplicaPhase.READY:
             self.ending = None
             self.was_ready = True
+            self.ready_at = time.time()
             self._loaded.set()
             if self._plan.hold is not None:
                 self._plan.hold.clear()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime
 from typing import Final
 
 from noctaya_api import names
@@ -13,7 +12,7 @@ from noctaya_api.messages.probe import Mode
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.llmservice_repair import RepairStatus, RepairStep, ReplacedEngine
 from noctaya_core.examination import to_close
-from noctaya_core.replacement import describe_replacement, pause_left
+from noctaya_core.replacement import count_with, describe_replacement, pause_left, turned_ready_after
 
 from noctaya_operator.decide.repair import check
 from noctaya_operator.decide.writes import SHORTEST_GRACE, Verb, Write
@@ -62,7 +61,7 @@ def step_for(pod: Object, repair: RepairStatus, facts: Facts) -> RepairStep | No
     tried = set(RepairStep) if facts.can_roll_back else set(repair.steps)
     if RepairStep.CHECK not in tried and check.arguments(facts, _IN_THE_CACHE):
         return RepairStep.CHECK
-    if pause_left(last, facts.now):
+    if pause_left(last, facts.now, ready_at=ready_at(pod)):
         return None
 
     node = node_of([pod])
@@ -74,9 +73,9 @@ def step_for(pod: Object, repair: RepairStatus, facts: Facts) -> RepairStep | No
 
 
 def record_of(broken: BrokenReplica, last: ReplacedEngine | None, facts: FrontendFacts) -> ReplacedEngine:
-    """Describe a replacement. Replicas that went bad together count once."""
+    """Describe a replacement."""
     name = key_of(broken.pod).name
-    count = 1 if last is None else last.count + came_after(broken.pod, last)
+    count = count_with(last, ready_at=ready_at(broken.pod))
     return ReplacedEngine(
         pod=name,
         time=time_text(facts.now),
@@ -137,4 +136,9 @@ def _is_recorded(pod: Object, repair: RepairStatus | None) -> bool:
 
 def came_after(pod: Object, last: ReplacedEngine) -> bool:
     """Tell whether a replica has turned ready since a replacement, which has therefore not helped."""
-    return changed_at(pod, "Ready") >= datetime.fromisoformat(last.time).timestamp()
+    return turned_ready_after(last, ready_at(pod))
+
+
+def ready_at(pod: Object) -> float:
+    """Find the Unix time at which a replica has turned ready."""
+    return changed_at(pod, "Ready")

@@ -7,7 +7,7 @@ from noctaya_api.v1alpha1.llmservice_repair import RepairState, RepairStatus, Re
 from noctaya_core.replacement import pause_left, replacements_in_a_row
 
 from noctaya_operator.decide.repair import words
-from noctaya_operator.decide.repair.broken import came_after, next_broken, record_of
+from noctaya_operator.decide.repair.broken import came_after, next_broken, ready_at, record_of
 from noctaya_operator.decide.repair.retry import is_retrying, without_retry
 from noctaya_operator.facts.facts import FrontendFacts
 from noctaya_operator.intent.repair import stored_repair
@@ -28,7 +28,7 @@ def next_replacement(facts: FrontendFacts, judgment: Judgment) -> RepairStatus |
     if replica is None:
         return _followed(before, facts)
     last = before.replaced if before and replacements_in_a_row(before.replaced, facts.now) else None
-    if last is not None and came_after(replica.pod, last) and pause_left(last, facts.now):
+    if pause_left(last, facts.now, ready_at=ready_at(replica.pod)):
         return _followed(before, facts)
     replaced = record_of(replica, last, facts)
     return RepairStatus(
