@@ -24,6 +24,11 @@ def test_an_annotation_that_would_harm_other_services_is_ignored(annotation: obj
     assert described(annotation) == NO_DESCRIPTION
 
 
+def test_a_long_template_costs_a_clusters_description_only_its_prompts() -> None:
+    assert described({"size": 7, "system": "Arr."}) == ModelDescription(size=7, system="Arr.")
+    assert described({"size": 7, "system": "Arr.", "template": "x" * 5000}) == ModelDescription(size=7)
+
+
 def test_an_edit_of_the_flags_or_the_runtime_overrules_the_annotation() -> None:
     annotation = {"engine": "vllm", "capabilities": ["completion", "vision"], "size": 7}
     assert described(annotation).capabilities == ("completion", "vision")

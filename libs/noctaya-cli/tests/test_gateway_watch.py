@@ -5,7 +5,7 @@ from typing import cast
 
 import pytest
 from noctaya_api.gateway_activations import ListedActivation, ListedSwap
-from noctaya_api.gateway_services import ListedService, ServiceState
+from noctaya_api.gateway_services import ListedService, RequestNote, ServiceState
 from noctaya_cli.local.gateway.process import Gateway, Listing
 from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.journal.timeline import Mark, TimelineRecorder
@@ -18,6 +18,7 @@ class Watched:
     def __init__(self) -> None:
         self.moments: dict[str, float] = {}
         self.demand = 0
+        self.notes: tuple[RequestNote, ...] = ()
         self.listed: list[ListedActivation] | None = []
         self.seen: list[Event] = []
         self.timelines = TimelineRecorder()
@@ -32,6 +33,7 @@ class Watched:
             state=ServiceState.COLD,
             demand=self.demand,
             moments=self.moments,
+            notes=self.notes,
         )
         return Listing({"chat": chat}, 0)
 
@@ -46,6 +48,14 @@ class Watched:
             timelines=self.timelines,
             standby_key=standby_key,
         )
+
+
+async def test_a_note_on_requests_is_one_warning_however_many_follow_and_also_after_an_edit() -> None:
+    gateway = Watched()
+    for requests in (1, 2):
+        gateway.notes = (RequestNote(reason="InputCut", message=f"cut {requests}", requests=requests),)
+        await gateway.new_watch().look()
+    assert [each.details["text"] for each in gateway.seen if each.kind is EventKind.WARNING] == ["cut 1"]
 
 
 async def test_a_start_after_an_edit_does_not_begin_with_the_request_of_the_one_before() -> None:

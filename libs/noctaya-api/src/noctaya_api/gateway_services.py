@@ -44,6 +44,15 @@ class _Document(BaseModel):
     model_config = ConfigDict(alias_generator=to_camel, frozen=True, extra="ignore", validate_by_name=True)
 
 
+class RequestNote(_Document):
+    """Something that requests were answered without, although their clients got no error."""
+
+    reason: str = Field(description="DimensionsIgnored, MessagesDropped or InputCut")
+    message: str = Field(description="what happened to the last such request, and the remedy")
+    requests: NonNegativeInt = Field(default=1, description="since the gateway started")
+    last_at: NonNegativeFloat = Field(default=0.0, description="Unix time of the last one")
+
+
 class ListedStandby(_Document):
     """The last reply of a resident replica's supervisor."""
 
@@ -290,6 +299,11 @@ class ListedService(_Document):
         default="",
         exclude_if=lambda value: not value,
         description="why the last save or restore of a conversation failed or was skipped",
+    )
+    notes: tuple[RequestNote, ...] = Field(
+        default=(),
+        exclude_if=lambda value: not value,
+        description="what was ignored or cut in requests that got an answer; one for each reason",
     )
     adapters: ListedAdapters | None = Field(
         default=None,

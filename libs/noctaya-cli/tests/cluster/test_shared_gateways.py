@@ -71,6 +71,21 @@ def test_status_lists_shared_gateways_and_through_which_each_service_is_reached(
     assert found == {"chat": "all-models", "code": "all-models", "own": None}
 
 
+@pytest.mark.parametrize("name", ["chat", "own"])
+def test_explain_shows_what_requests_were_answered_without(shared: FakeApi, say: Command, name: str) -> None:
+    pods = [objects.gateway_pod(name)] if name == "own" else [objects.shared_pod(number=n) for n in (1, 2)]
+    shared.collections["/api/v1/namespaces/models/pods"] = pods
+    for number, pod in enumerate(reversed(pods)):
+        listing = json.loads(objects.listed(name))
+        note = {"reason": "InputCut", "message": f"cut {number}", "requests": 3, "lastAt": number}
+        listing["services"][0]["notes"] = [note]
+        shared.texts[objects.services_path(pod)] = json.dumps(listing)
+    page = " ".join(say("explain", name).split())
+    assert f"requests cut {len(pods) - 1} ({3 * len(pods)} requests, the last " in page
+    (listed,) = json.loads(say("explain", name, "-o", "json"))["requestNotes"]
+    assert (listed["reason"], listed["requests"]) == ("InputCut", 3 * len(pods))
+
+
 def test_status_names_a_service_that_a_shared_gateway_does_not_know(shared: FakeApi, say: Command) -> None:
     shared.texts[objects.services_path(objects.shared_pod())] = objects.listed("chat")
     first = say("status").splitlines()[1]

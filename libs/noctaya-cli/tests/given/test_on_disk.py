@@ -317,6 +317,21 @@ def test_the_gateway_learns_what_the_model_can_do_as_it_is_served(host: Host) ->
     assert on_ollama.digest != plain.digest
 
 
+def test_the_gateway_learns_the_template_and_system_prompt_that_ollama_applies(host: Host) -> None:
+    def prompts(*arguments: str) -> tuple[int, str, str]:
+        (plan,) = host.plans("ollama://llama3:8b", *arguments)
+        described = plan.endpoint.served.description
+        return described.size, described.template, described.system
+
+    template = "{{ range $i, $_ := .Messages }}\r\n" * 500
+    pull(host, template=template.encode(), system=b"Arr.")
+    host.install("llama-server")
+    assert prompts() == (len(GGUF), "", "")
+    host.install("ollama")
+    assert prompts() == (len(GGUF), template, "Arr.")
+    assert prompts("--", 'SYSTEM """Be $(brief)"""') == (len(GGUF), template, "Be $(brief)")
+
+
 @pytest.mark.parametrize("minimum", [0, 1])
 async def test_an_unload_cuts_no_answer_and_restarts_no_kept_model(host: Host, minimum: int) -> None:
     pull(host)

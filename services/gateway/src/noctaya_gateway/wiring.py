@@ -77,6 +77,7 @@ def build_gateway(settings: GatewaySettings, *, tracing: Tracing | None = None) 
         body_timeout=settings.body_timeout,
         access=open_access_log(settings.access_log),
         tracing=tracing,
+        hides_metrics=settings.operations_listen_addr is not None,
     )
     guard = WebGuard() if settings.refuse_web_pages else None
     build = _one_service if settings.services_dir is None else _many_services

@@ -323,6 +323,63 @@ async def test_g16_too_long_a_text_is_cut_for_llama_server(rig: ServicesRig) -> 
     assert (answer["embeddings"], answer["prompt_eval_count"]) == ([[1.0]], 3)
     reply = await rig.gateway.ask(target=b"/api/embed", body=request(name, input="long", truncate=False))
     assert reply.status == 400
+    assert await notes(rig, name) == [("InputCut", 1)]
+
+
+async def notes(rig: ServicesRig, name: str) -> list[tuple[str, int]]:
+    return [(note.reason, note.requests) for note in (await rig.services())[name].notes]
+
+
+async def test_g16_a_chat_that_loses_messages_is_noted_and_logged_once(rig: ServicesRig) -> None:
+    async def small_context(call: Call) -> None:
+        if len(call.data) < 1000:
+            await openai_only(call)
+        else:
+            call.reply(b'{"error":{"message":"exceeds the context size"}}', status=b"400 Bad Request")
+
+    name, engine = await serve(rig, "llamacpp")
+    engine.script = small_context
+    long, short = ({"role": "user", "content": "x" * size} for size in (1000, 1))
+    for messages, status in (([short, short], 200), ([short, long], 400)):
+        assert (await rig.gateway.ask(target=CHAT, body=request(name, messages=messages))).status == status
+    assert await notes(rig, name) == []
+    for _ in range(2):
+        assert (await rig.gateway.ask(target=CHAT, body=request(name, messages=[long, short]))).status == 200
+    assert await notes(rig, name) == [("MessagesDropped", 2)]
+    (note,) = (await rig.services())[name].notes
+    assert "context of 9 tokens, so it lost the oldest 1 of its 2 messages" in note.message
+    await eventually(lambda: any(note.message in line for line in rig.gateway.lines))
+    assert sum(note.message in line for line in rig.gateway.lines) == 1
+
+
+@pytest.mark.parametrize(("owner", "noted"), [("llamacpp", [("DimensionsIgnored", 2)]), ("vllm", [])])
+async def test_only_dimensions_that_llama_server_ignores_are_noted(
+    rig: ServicesRig, owner: str, noted: list[tuple[str, int]]
+) -> None:
+    name, engine = await serve(rig, owner, modelDescription='{"embeddingLength": 384}')
+    engine.script = native
+    for members in ({}, *({"dimensions": each} for each in (None, 384, "x", 64, 32))):
+        body = request(f"{name}:q4", input="dimensions", **members)
+        assert (await rig.gateway.ask(target=b"/v1/embeddings", body=body)).data == OWN_ANSWER
+        assert engine.calls[-1].data == body
+    assert await notes(rig, name) == noted
+
+
+@pytest.mark.parametrize(("owner", "path"), [("llamacpp", b"/v1/rerank"), ("vllm", b"/v2/rerank")])
+async def test_coheres_rerank_wakes_a_model_and_gets_the_engines_path(
+    rig: ServicesRig, owner: str, path: bytes
+) -> None:
+    async def rank(call: Call) -> None:
+        call.reply(b'{"results":[],"usage":{"prompt_tokens":7,"total_tokens":7}}')
+
+    name, engine = await serve(rig, owner, awake=False)
+    engine.script = rank
+    held = asyncio.ensure_future(rig.gateway.ask(target=b"/v2/rerank?a=b", body=request(name)))
+    await rig.shows(name, held=1)
+    await rig.set_healthy(**{name: True})
+    assert ((await held).status, targets(engine)) == (200, [path + b"?a=b"])
+    page = await rig.gateway.ask(b"GET", b"/noctaya/usage?service=default/" + name.encode(), body=None)
+    assert parse_gateway_usage(page.data).services[0].total.input_tokens == 7
 
 
 @pytest.mark.parametrize("stream", [True, False])

@@ -59,7 +59,7 @@ async def test_it_uses_and_lists_its_names(serve: Serve, tmp_path: Path) -> None
         ]
         assert [reply.status for reply in replies] == [200] * 9
         assert rig.calls() == {"secret-one": ["sql"] * 8}  # the gateway answers /api/show
-        for path in (b"/v1/models", b"/v1/models/sql", b"/api/tags", b"/api/ps", b"/api/version"):
+        for path in (b"/v1/models", b"/models", b"/v1/models/sql", b"/api/tags", b"/api/ps", b"/api/version"):
             reply = await ask(b"GET", path + query, headers=headers, body=None)
             assert (reply.status, b"secret" in reply.data, b"gone" in reply.data) == (200, False, False), path
             assert b'"sql' in reply.data or path in (b"/api/ps", b"/api/version")
@@ -99,7 +99,13 @@ async def test_it_reaches_wakes_and_learns_of_nothing_else(serve: Serve, tmp_pat
     await refused(b"/api/chat", chat("secret-base") + b"\r\n" + form(b"sql"), FORM)
     for path in (b"/generate", b"/v2/models/x/infer", b"/sleep", b"/api/pull", b"/v1/responses/r1/cancel"):
         await refused(path, chat("sql"))
-    for path in (b"/props", b"/lora-adapters", b"/models", b"/v1/responses/r1", b"/v1/models/secret-base"):
+    for path in (
+        b"/props",
+        b"/lora-adapters",
+        b"/models/secret-base",
+        b"/v1/responses/r1",
+        b"/v1/models/secret-base",
+    ):
         await refused(path, None, named="secret-base")
     for path in (b"/v1/realtime", b"/v1/responses"):
         await refused(path, None, *UPGRADE)

@@ -130,11 +130,16 @@ def test_g15_aliases_and_adapters_have_the_context_length_of_their_base_model() 
     )
     found = {model["id"]: model for model in answered(models)["data"]}
     assert list(found) == ["Org/A", "lora", "new", "gpt"]
-    context = dict.fromkeys(CONTEXT_MEMBERS, 4096)
+    context = dict.fromkeys(CONTEXT_MEMBERS, 4096) | {"meta": {"n_ctx": 4096}}
     assert found["gpt"] == listed("gpt") | context | {"owned_by": "vllm"}
     assert found["new"] == listed("new") | context | {"parent": "Org/A"}
     assert found["lora"] == listed("lora") | context
     assert answered(models, b"/v1/models/claude-x") == found["gpt"] | {"id": "claude-x"}
+
+
+def test_g15_models_that_state_only_the_same_context_are_not_taken_for_one() -> None:
+    models = model_list(UNKNOWN, *({"id": name, "meta": {"n_ctx": 4096}} for name in "xy"))
+    assert models.has_several
 
 
 def test_g15_all_of_llama_cpps_list_is_kept() -> None:

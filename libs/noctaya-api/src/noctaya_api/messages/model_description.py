@@ -16,6 +16,8 @@ NEVER: Final = 8760 * 3600
 NO_END: Final = 253_370_764_800
 """The beginning of the year 9999 in Unix seconds, which stands for a pin without an end."""
 LONGEST_PARAMETERS: Final = 2048
+LONGEST_PROMPT: Final = 32 * 1024
+"""Characters of a template or a system prompt."""
 LARGEST_COUNT: Final = 2**53
 """Ollama's clients refuse a whole list of models for one number that they can't hold."""
 MOST_WORDS: Final = 16
@@ -51,6 +53,10 @@ class ModelDescription(BaseModel):
     """The capabilities that the engine's flags turn on. The model may have more."""
     parameters: Annotated[str, Field(max_length=LONGEST_PARAMETERS)] = ""
     """The parameters of a Modelfile that are in force, except `num_ctx`, one a line."""
+    template: Annotated[str, Field(max_length=LONGEST_PROMPT)] = ""
+    """The Go template that Ollama applies."""
+    system: Annotated[str, Field(max_length=LONGEST_PROMPT)] = ""
+    """The system prompt that Ollama gives a chat without one."""
     source_names: _Texts = ()
     """The model's names at its hub or in Ollama's store."""
     sleep_after: Annotated[int, Field(ge=0, le=NEVER)] | None = None

@@ -47,7 +47,7 @@ def describe_model(service: LLMService, family: Family, line: CommandLine) -> Mo
     The runtime and the flags win, since they may have been edited after the annotation was written.
     """
     known = _read(service.metadata.annotations.get(names.ANNOTATION_DESCRIPTION, ""))
-    if len(known.text().encode()) > LARGEST_ANNOTATION:
+    if _size(_without_prompts(known)) > LARGEST_ANNOTATION:
         known = NO_DESCRIPTION
     if known.engine not in {"", family}:
         known = known.model_copy(update={"engine": str(family), "capabilities": None, "flagged": ()})
@@ -66,6 +66,8 @@ def describe_model(service: LLMService, family: Family, line: CommandLine) -> Mo
 def description_environment(service: LLMService, family: Family, line: CommandLine) -> dict[str, str]:
     """Return the gateway's variable with the model's description; empty if nothing is known."""
     described = describe_model(service, family, line)
+    if _size(described) > LARGEST_ANNOTATION:
+        described = _without_prompts(described)
     return {} if described == NO_DESCRIPTION else {names.ENV_MODEL_DESCRIPTION: described.text()}
 
 
@@ -78,7 +80,7 @@ def description_warnings(service: LLMService) -> list[str]:
         first = error.errors()[0]
         cause = ": ".join((*map(str, first["loc"][:1]), first["msg"]))
     else:
-        if (size := len(known.text().encode())) <= LARGEST_ANNOTATION:
+        if (size := _size(_without_prompts(known))) <= LARGEST_ANNOTATION:
             unknown = [member for member in from_json(text or "{}") if member not in _MEMBERS]
             return [
                 f"the annotation {names.ANNOTATION_DESCRIPTION} has the unknown member {member[:60]!r}"
@@ -110,6 +112,14 @@ def with_pin(description: ModelDescription, keep: Keep | None) -> ModelDescripti
         return description
     end = NO_END if keep.until is None else min(round(keep.until.timestamp()), NO_END)
     return description.model_copy(update={"pinned_until": end})
+
+
+def _without_prompts(description: ModelDescription) -> ModelDescription:
+    return description.model_copy(update={"template": "", "system": ""})
+
+
+def _size(description: ModelDescription) -> int:
+    return len(description.text().encode())
 
 
 def _read(text: str) -> ModelDescription:

@@ -49,7 +49,7 @@ def explain(cluster: Reader, raw: Object, *, now: datetime) -> Explanation:
             pods,
             [service],
             clock=lambda: now,
-            always_check_keda=True,
+            is_thorough=True,
             on_unreachable=unreached.append,
         )
         if unreached:  # Clients take another way, and may well get through.

@@ -78,20 +78,23 @@ def ask_gateways(
     services: Sequence[ServiceView],
     *,
     clock: Callable[[], datetime],
-    always_check_keda: bool = False,
+    is_thorough: bool = False,
     on_unreachable: Callable[[str], None] = lambda _cause: None,
 ) -> list[ServiceView]:
     """Add what these gateway Pods know to each service. Raises ClusterError.
 
-    KEDA's streams take further requests, so by default they are counted only where demand finds no replica.
+    KEDA's streams and the notes of a service's own gateway take further requests. So unless `is_thorough`,
+    they are read only where something seems wrong.
     """
     ready = list(filter(is_ready, pods))
-    numbers = _read_numbers(cluster, ready, services, on_unreachable)
+    failing = (each for each in services if each.fallback and each.ready and each.degraded)
+    detailed = {each.key for each in (services if is_thorough else failing)}
+    numbers = _read_numbers(cluster, ready, services, detailed, on_unreachable)
     last = _read_last_requests(cluster, ready, [each for each in services if each.is_running], clock)
     found = []
     for service in services:
         own, streams = numbers.get(service.key), None
-        if own is not None and (always_check_keda or (own.demand and not service.ready)):
+        if own is not None and (is_thorough or (own.demand and not service.ready)):
             streams = _count_streams(cluster, service, own)
         seen = with_numbers(service, own, streams)
         found.append(replace(seen, last_request=last.get(service.key, LastRequest())))
@@ -137,7 +140,7 @@ def _read(
 
 
 def _ask_numbers(
-    cluster: Reader, on_unreachable: Callable[[str], None], failing: Collection[Key], pod: Object
+    cluster: Reader, on_unreachable: Callable[[str], None], detailed: Collection[Key], pod: Object
 ) -> Mapping[Key, GatewayNumbers] | None:
     """Ask a shared gateway for its list of services, and another gateway for its metrics."""
     gateway = gateway_of(pod)
@@ -146,12 +149,15 @@ def _ask_numbers(
             return None
         numbers = numbers_of(metrics)
         key = gateway.namespace, gateway.name
-        # The metrics name no clients, and don't say whether a failing replica still gets requests.
-        needs_list = numbers.line.waiting or key in failing
+        # The metrics have no clients and no notes, and don't say whether a failing replica gets requests.
+        needs_list = numbers.line.waiting or key in detailed
         if needs_list and (own := _read(cluster, SERVICES, pod)) and own.services:
             listed_numbers = GatewayNumbers.of(own.services[0])
             numbers = replace(
-                numbers, line=listed_numbers.line, has_open_replica=listed_numbers.has_open_replica
+                numbers,
+                line=listed_numbers.line,
+                has_open_replica=listed_numbers.has_open_replica,
+                notes=listed_numbers.notes,
             )
         return {key: numbers}
     if (listed := _read(cluster, SERVICES, pod, on_unreachable)) is None:
@@ -163,12 +169,12 @@ def _read_numbers(
     cluster: Reader,
     pods: Sequence[Object],
     services: Sequence[ServiceView],
+    detailed: Collection[Key],
     on_unreachable: Callable[[str], None],
 ) -> dict[Key, GatewayNumbers]:
     """Sum the numbers of each service; a service whose gateways don't answer is absent."""
     parts = defaultdict[Key, list[GatewayNumbers]](list)
-    failing = {each.key for each in services if each.fallback and each.ready and each.degraded}
-    for pod, answer in ask_each(pods, partial(_ask_numbers, cluster, on_unreachable, failing)):
+    for pod, answer in ask_each(pods, partial(_ask_numbers, cluster, on_unreachable, detailed)):
         if answer is None:
             continue
         for key, numbers in answer.items():

@@ -4,13 +4,14 @@ import json
 from collections.abc import Iterator
 from typing import Final
 
-from noctaya_api.messages.model_description import LONGEST_PARAMETERS, ModelDescription
+from noctaya_api.messages.model_description import LONGEST_PARAMETERS, LONGEST_PROMPT, ModelDescription
 from noctaya_api.v1alpha1.inference_runtime import Family
 from noctaya_api.v1alpha1.task import Task
 from noctaya_core.engine.description import Format, Launch
 from noctaya_core.engine.settings import CommandLine
 
 from noctaya_cli.models.describe.settings import Settings
+from noctaya_cli.models.on_disk.ollama_links import stated_texts
 from noctaya_cli.planner.placement import Placement
 from noctaya_cli.planner.spec import short_digest
 
@@ -63,6 +64,18 @@ def describe_placement(
         source_names=source_names,
         ignores_client_priorities=placement.traits.has_priorities(CommandLine(launch.args), model.task),
     )
+
+
+def with_prompts(description: ModelDescription, placement: Placement) -> ModelDescription:
+    """Add the template and the system prompt that Ollama applies. Other engines ignore both."""
+    if placement.family is not Family.OLLAMA:
+        return description
+    files = placement.spec.files
+    stored = {"template": files.ollama_template, "system": files.ollama_system}
+    texts = stored | stated_texts(placement.line.words)
+    # An argument may hold bytes that are no text.
+    whole = {kind: text.encode(errors="replace").decode() for kind, text in texts.items()}
+    return description.model_copy(update={kind: text[:LONGEST_PROMPT] for kind, text in whole.items()})
 
 
 def _capabilities(placement: Placement, launch: Launch) -> Iterator[str]:

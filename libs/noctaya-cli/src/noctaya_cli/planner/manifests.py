@@ -29,7 +29,7 @@ from noctaya_cli.nodes.autoscaling import NODE_MINUTES
 from noctaya_cli.nodes.offers import Pool, amount_of
 from noctaya_cli.planner.arguments import flags_of
 from noctaya_cli.planner.cache_copies import copy_fields
-from noctaya_cli.planner.description import describe_placement
+from noctaya_cli.planner.description import describe_placement, with_prompts
 from noctaya_cli.planner.downloads import cache_size
 from noctaya_cli.planner.engines import with_variables
 from noctaya_cli.planner.placement import Placement
@@ -150,6 +150,8 @@ def service_manifest(
     description = ModelDescription(engine=placement.family)
     with suppress(ValidationError):  # a model runs without a description, and its scaling is checked later
         description = describe_placement(placement, launch, hub_names(spec.uri))
+        if target.is_machine:  # an older operator would report these members as unknown
+            description = with_prompts(description, placement)
         # A gateway that the service has to itself learns the idle time only from here.
         stays = idle_seconds(Scaling.model_validate(fields["scaling"]))
         description = description.model_copy(update={"sleep_after": stays})

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from noctaya_api.gateway_services import ListedClient, ListedService
+from noctaya_api.gateway_services import ListedClient, ListedService, RequestNote
 from noctaya_api.messages.turns import Activity
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord
 
@@ -91,6 +92,8 @@ class GatewayNumbers:
     has_open_replica: bool | None = None
     """Whether a gateway sends new requests to a replica; None if it has not said."""
     line: Line = Line()
+    notes: tuple[RequestNote, ...] = ()
+    """What was ignored or cut in its requests; one for each reason."""
 
     @classmethod
     def of(cls, listed: ListedService) -> GatewayNumbers:
@@ -108,6 +111,7 @@ class GatewayNumbers:
             fallback_failure=listed.fallback_failure,
             has_open_replica=listed.ready_endpoints > 0,
             line=Line.of(listed),
+            notes=listed.notes,
         )
 
     @property
@@ -155,7 +159,17 @@ class GatewayNumbers:
             fallback_failure=self.fallback_failure or other.fallback_failure,
             has_open_replica=self.has_open_replica or other.has_open_replica,
             line=self.line + other.line,
+            notes=_joined_notes((*self.notes, *other.notes)),
         )
+
+
+def _joined_notes(notes: Sequence[RequestNote]) -> tuple[RequestNote, ...]:
+    """Keep the last note of each reason, with the requests of all gateways."""
+    requests, last = Counter[str](), dict[str, RequestNote]()
+    for note in sorted(notes, key=lambda note: note.last_at):
+        requests[note.reason] += note.requests
+        last[note.reason] = note
+    return tuple(note.model_copy(update={"requests": requests[reason]}) for reason, note in last.items())
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from noctaya_api.conditions import WaitCause
+from noctaya_api.gateway_services import RequestNote
 from noctaya_api.v1alpha1.llmservice_status import ActivationRecord, PrewarmState, StandbyState
 from noctaya_core.activation_timeline import phases
 from noctaya_core.turns import Obstacle
@@ -160,6 +161,7 @@ def facts_of(found: Explanation) -> dict[str, str]:
         "Replicas": limit.message if (limit := found.limit) else "",
         "Memory": _memory_line(service),
         "Prompts": service.prompt_cache.text if service.prompt_cache else "",
+        "Requests": _requests_line(service, now),
         "Limits": str(field(service.stored, "metadata", "annotations").get(SHORTAGE_ANNOTATION, "")),
         "Standby": service.standby_period and standby_line(service),
         "Kept": service.kept(now),
@@ -187,6 +189,7 @@ def json_of(found: Explanation) -> dict[str, Any]:
         "problems": [_problem_json(each, found) for each in service.problems],
         "replicaLimit": limit.json if (limit := found.limit) else None,
         "promptCache": service.prompt_cache.json if service.prompt_cache else None,
+        "requestNotes": [each.model_dump(by_alias=True) for each in _request_notes(service)],
         "lastFailure": dict(service.last_failure) or None,
         "lastStop": dict(service.last_stop) or None,
         "lastActivation": record.manifest() if record else None,
@@ -261,6 +264,19 @@ def _busy_line(service: ServiceView) -> str:
         parts.append(f"the load would fill {needed} replicas")
     if client := line.heaviest:
         parts.append(f"{client.name} has the most: {client.running} running, {client.waiting} queued")
+    return "; ".join(parts)
+
+
+def _request_notes(service: ServiceView) -> tuple[RequestNote, ...]:
+    return service.numbers.notes if service.numbers else ()
+
+
+def _requests_line(service: ServiceView, now: datetime) -> str:
+    """Say what was ignored or cut in requests that got an answer, how often, and when."""
+    parts = []
+    for note in _request_notes(service):
+        elapsed = age(max(now.timestamp() - note.last_at, 0))
+        parts.append(f"{note.message} ({counted(note.requests, 'request')}, the last {elapsed} ago)")
     return "; ".join(parts)
 
 

@@ -54,6 +54,8 @@ class Contents:
     """The `params` and the `config` of such a model."""
     ollama_template: str = ""
     """The start of its Go template."""
+    ollama_system: str = ""
+    """The start of its system prompt."""
     former_revision: str = ""
     """The version that the cache had when the source was listed, which is no news."""
 
@@ -164,11 +166,12 @@ def _read_stored(model: OllamaModel) -> Contents:
         ollama=model,
         ollama_settings=settings,
         ollama_template="".join(map(_start_of, model.files("template"))),
+        ollama_system="".join(map(_start_of, model.files("system"))),
     )
 
 
 def _start_of(file: Path) -> str:
-    with file.open(encoding="utf-8", errors="replace") as stream:
+    with file.open(encoding="utf-8", errors="replace", newline="") as stream:
         return stream.read(MAX_TEMPLATE_BYTES)
 
 

@@ -17,6 +17,8 @@ MOST_LISTED_NAMES: Final = 1000
 
 CONTEXT_MEMBERS: Final = ("max_model_len", "context_length", "context_window", "max_input_tokens")
 """The members in which clients look for the context length: vLLM's, OpenRouter's, Groq's and Anthropic's."""
+_META_CONTEXT: Final = "n_ctx"
+"""llama.cpp's, which is within the member `meta`."""
 
 _OWN_MEMBERS: Final = ("id", "object", "created", "noctaya")
 """Written by the gateway. vLLM and llama.cpp give the time of the request as `created`."""
@@ -46,7 +48,13 @@ class Entry:
         members = {"owned_by": "noctaya", **self.members}
         if self.context is not None:
             members |= {name: self.context for name in CONTEXT_MEMBERS if members.get(name) is None}
+            if isinstance(meta := members.get("meta") or {}, dict):
+                members["meta"] = {_META_CONTEXT: self.context} | meta
         return json_text(members)[1:-1]
+
+    def without_settings(self) -> Entry:
+        """Leave out what may differ after a start with other settings: the context, and Ollama's details."""
+        return Entry(_without_context(self.members), tag=self.tag)
 
 
 NO_ENTRY: Final = Entry()
@@ -80,7 +88,9 @@ class Catalogue:
     def only_base_model(self) -> str:
         """The first name, if all but those of adapters are for the same weights; else empty."""
         bases = {
-            name: entry.members for name, entry in self.entries.items() if not entry.members.get("parent")
+            name: _without_context(entry.members)
+            for name, entry in self.entries.items()
+            if not entry.members.get("parent")
         }
         weights = {str(members.get("root") or members.get("meta") or name) for name, members in bases.items()}
         return next(iter(bases)) if len(weights) == 1 else ""
@@ -167,7 +177,14 @@ def _is_name(value: object) -> bool:
     return isinstance(value, str) and 0 < len(value) <= LONGEST_NAME and value.isprintable()
 
 
+def _without_context(model: Members) -> Members:
+    members = {key: value for key, value in model.items() if key not in CONTEXT_MEMBERS}
+    if isinstance(meta := members.get("meta"), dict):
+        members["meta"] = {key: value for key, value in meta.items() if key != _META_CONTEXT}
+    return members
+
+
 def _context(model: Members) -> int | None:
     meta = model.get("meta")
-    stated = (*map(model.get, CONTEXT_MEMBERS), meta.get("n_ctx") if isinstance(meta, dict) else None)
+    stated = (*map(model.get, CONTEXT_MEMBERS), meta.get(_META_CONTEXT) if isinstance(meta, dict) else None)
     return next((value for value in stated if type(value) is int and value > 0), None)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import unquote_to_bytes
 
 from noctaya_api.messages.model_description import NO_DESCRIPTION, ModelDescription
@@ -17,21 +17,35 @@ from noctaya_service.text.labels import spellings
 from noctaya_gateway.catalogue import ollama
 from noctaya_gateway.catalogue.entries import NO_ENTRY, Catalogue, Entry, Members, json_text
 from noctaya_gateway.catalogue.model_names import (
+    LATEST,
     LIST_PATH,
     NO_NAMES,
+    SHORT_LIST_PATH,
     ModelNames,
     State,
+    is_list_path,
     other_spelling,
     quoted,
     text_reply,
     with_tag,
 )
-from noctaya_gateway.client.responses import Reply
+from noctaya_gateway.client.responses import Reply, json_reply
 from noctaya_gateway.errors import ModelNotFound, ModelRequired
 
-_MODEL_PATH: Final = LIST_PATH + b"/"
+MODEL_PATHS: Final = (LIST_PATH + b"/", SHORT_LIST_PATH + b"/")
+"""The beginnings of the paths of one model."""
+_PROPS_PATH: Final = b"/props"
 _STATED_COUNTS: Final = {"size": "size", "embedding_length": "n_embd"}
 """The members of a description that llama.cpp states under `meta`, with its names for them."""
+
+
+class Shared(NamedTuple):
+    """What a service has in common with other services of its gateway."""
+
+    key: str = ""
+    """Its `namespace/name`, if another service has the same weights; else empty."""
+    aliases: frozenset[str] = frozenset()
+    """Those that have further targets."""
 
 
 def describe_model(
@@ -53,10 +67,10 @@ def list_reply(entries: Iterable[str], beside_data: Members | None = None) -> Re
 
 
 def model_in_path(path: bytes) -> str:
-    """The id in `/v1/models/{id}`; empty for other paths."""
-    if not path.startswith(_MODEL_PATH):
+    """The id in `/v1/models/{id}` or `/models/{id}`; empty for other paths."""
+    if not path.startswith(MODEL_PATHS):
         return ""
-    return unquote_to_bytes(path[len(_MODEL_PATH) :]).decode("utf-8", "replace")
+    return unquote_to_bytes(path.partition(b"/models/")[2]).decode("utf-8", "replace")
 
 
 class ModelList:
@@ -77,7 +91,8 @@ class ModelList:
         self.description = NO_DESCRIPTION
         """Of the main model."""
         self._stated = NO_ENTRY
-        """What the owner has said of a remote model, in place of an engine's list."""
+        """What the description says, in place of an engine's list."""
+        self.shared = Shared()
         self.catalogue: Catalogue | None = None
         """None until the engine's list has been read."""
         self.outdated = False
@@ -96,10 +111,12 @@ class ModelList:
 
     def describe(self, description: ModelDescription, *, remote: bool = False) -> None:
         """Use another description. A provider is never asked, so its model is denied nothing."""
-        self.description, self._stated = description, NO_ENTRY
+        if self.catalogue is not None and _settings(description) != _settings(self.description):
+            entries = {name: entry.without_settings() for name, entry in self.catalogue.entries.items()}
+            self.catalogue = replace(self.catalogue, entries=entries)
+        self.description, self._stated = description, Entry(context=description.context or None)
         if remote:
             self.description = description.model_copy(update={"flagged": ollama.REMOTE_CAPABILITIES})
-            self._stated = Entry(context=description.context or None)
 
     def learn(self, catalogue: Catalogue) -> None:
         """Use what was read from the engine."""
@@ -131,6 +148,11 @@ class ModelList:
             return self.description.engine == "ollama"
         return self.catalogue is None or self.catalogue.may_be_ollama
 
+    @property
+    def engine(self) -> str:
+        """The program that the engine's own list names, or else the description; empty if neither does."""
+        return (self.catalogue and self.catalogue.engine) or self.description.engine
+
     def task_of(self, name: str) -> Task | None:
         """The task of the model that a client calls `name`; None if it is unknown."""
         return None if self.task is None or self._is_other_model(name) else self.task
@@ -157,6 +179,29 @@ class ModelList:
             stated["capabilities"] = ollama.TASK_CAPABILITIES[task]
         return known.model_copy(update=stated) if stated else known
 
+    def about_listed(self, name: str) -> ModelDescription:
+        """Do as `about`, with the digest for Ollama's lists, whose clients merge names with one digest.
+
+        A name that has no digest yet gets that of its own text, which collides with no other.
+        """
+        about = self.about(name)
+        digest = about.digest or self.entry(name).tag.get("digest")
+        if not (digest and (differences := self._differences(name, about))):
+            return about
+        return about.model_copy(update={"digest": ollama.derived_digest(str(digest), *differences)})
+
+    def _differences(self, name: str, about: ModelDescription) -> tuple[str, ...]:
+        """List what sets a name apart from others with its weights; nothing if they all answer alike."""
+        if name in self.shared.aliases:
+            return ("alias", name)
+        service = (self.shared.key,) if self.shared.key and about.digest else ()
+        if (variant := self.names.variant(name)) is not None:
+            return service if variant.is_like_base else (*service, "variant", variant.name)
+        engine_name = self.names.for_engine(name).removesuffix(LATEST)
+        is_main = engine_name in (self.names.main.removesuffix(LATEST), *about.source_names)
+        # Ollama's own digests already tell its models apart.
+        return service if is_main or not about.digest else (*service, "model", engine_name)
+
     def tag_names(self, ids: Collection[str]) -> list[str]:
         """Choose those of `ids` that Ollama's lists have: no second spelling, and no name of the source.
 
@@ -174,10 +219,16 @@ class ModelList:
         return list(found.values())
 
     def entry(self, name: str) -> Entry:
-        """What the engine has said about the model that a client calls `name`."""
-        names, catalogue = self.names, self.catalogue
-        if catalogue is None:
+        """What the engine has said about the model that a client calls `name`; else its planned context."""
+        if self.catalogue is None:
             return self._stated
+        entry = self._listed_entry(name, self.catalogue)
+        if entry.context or not self._stated.context or self._is_other_model(name):
+            return entry
+        return replace(entry, context=self._stated.context)
+
+    def _listed_entry(self, name: str, catalogue: Catalogue) -> Entry:
+        names = self.names
         engine_name = names.for_engine(name)
         if engine_name in names.variants and engine_name != names.main:
             return replace(self.entry(names.main), members={}, loaded={})
@@ -201,7 +252,7 @@ class ModelList:
         ids = self.names.shown(self.names.ids)
         created = self.created
         catalogue = self.catalogue or Catalogue()
-        if path.rstrip(b"/") == LIST_PATH:
+        if is_list_path(path):
             entries = (
                 describe_model(name, self.entry(name), created, state, self.task_of(name)) for name in ids
             )
@@ -212,16 +263,31 @@ class ModelList:
             return text_reply(describe_model(name, self.entry(name), created, state, self.task_of(name)))
         if path == ollama.TAGS_PATH:
             return ollama.list_reply(
-                ollama.describe_tag(name, self.entry(name), self.about(name), created)
+                ollama.describe_tag(name, self.entry(name), self.about_listed(name), created)
                 for name in self.tag_names(ids)
             )
         if path == ollama.RUNNING_PATH:
             running = self.running(self.tag_names(ids)) if state is State.READY else ()
             return ollama.list_reply(
-                ollama.describe_running(name, self.entry(name), self.about(name), created, idle)
+                ollama.describe_running(name, self.entry(name), self.about_listed(name), created, idle)
                 for name in running
             )
+        if path == _PROPS_PATH and state is not State.READY:
+            return self._planned_props()
         return ollama.version_reply(catalogue.ollama_version) if path == ollama.VERSION_PATH else None
+
+    def _planned_props(self) -> Reply | None:
+        """Answer with what agents read of llama-server's `/props`; None for another engine, or if unknown."""
+        about = self.about(self.names.main)
+        if self.engine != "llamacpp" or self.has_several or not about.context:
+            return None
+        props = {
+            "default_generation_settings": {"n_ctx": about.context},
+            "model_alias": self.names.main,
+            "modalities": {"vision": "vision" in ollama.capabilities_of(about)},
+            "is_sleeping": True,
+        }
+        return json_reply(200, props)
 
     def running(self, ids: Iterable[str]) -> list[str]:
         """One of `ids` for each model that an awake engine has in memory: the main one, and others that
@@ -248,8 +314,13 @@ class ModelList:
         if not name:
             raise ModelRequired("The request names no model.", self.names.ids)
         has_all_names = self.names.served or self.catalogue is not None
-        if has_all_names and not self.names.knows_in_any_case(name):
+        if has_all_names and not self.names.knows_loosely(name):
             raise _not_served(name)
+
+
+def _settings(description: ModelDescription) -> tuple[object, ...]:
+    """Pick the members of a description that an engine repeats when it describes its model."""
+    return description.context, description.parameters, description.template, description.system
 
 
 def _only_declared(catalogue: Catalogue, names: ModelNames) -> Catalogue:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import json
+import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -17,7 +18,11 @@ from noctaya_gateway.client.responses import Reply, json_reply
 from noctaya_gateway.variants.parameters import Variant
 
 LIST_PATH = b"/v1/models"
+SHORT_LIST_PATH = b"/models"
+"""Where a client asks whose base URL lacks /v1."""
 LATEST = ":latest"
+_OLLAMA_PREFIX = re.compile(r"^(?:(?:https?://)?registry\.ollama\.ai/(?=[^/]+/))?(?:library/)?")
+"""The host and the namespace that Ollama assumes for a name without them."""
 RUNNING = "Ollama is running"
 """What clients of Ollama look for in the answer to `GET /`."""
 
@@ -44,6 +49,17 @@ class State(enum.StrEnum):
 def other_spelling(name: str) -> str:
     """`NAME:latest` for `NAME` and the reverse: for Ollama they are one model."""
     return name.removesuffix(LATEST) if name.endswith(LATEST) else name + LATEST
+
+
+def loose_spellings(name: str) -> tuple[str, str]:
+    """Spell a name in lower case, and then without the parts that mean nothing to Ollama."""
+    lower = name.lower()
+    return lower, _OLLAMA_PREFIX.sub("", lower.strip()).removesuffix(":local")
+
+
+def is_list_path(path: bytes) -> bool:
+    """Tell whether a path is that of OpenAI's list of models."""
+    return path.rstrip(b"/") in (LIST_PATH, SHORT_LIST_PATH)
 
 
 def with_tag(name: str) -> str:
@@ -115,7 +131,11 @@ class ModelNames:
 
     def is_removed(self, asked: str) -> bool:
         """Tell whether `asked` was an adapter's name, and has not been given to anything else."""
-        return not self.declares(asked) and asked.lower().removesuffix(LATEST) in self._removed_in_lower_case
+        if not self.removed or self.declares(asked):
+            return False
+        return any(
+            each.removesuffix(LATEST) in self._removed_in_lower_case for each in loose_spellings(asked)
+        )
 
     @cached_property
     def _removed_in_lower_case(self) -> frozenset[str]:
@@ -126,9 +146,8 @@ class ModelNames:
         return self.variant(asked) is not None or self.is_removed(asked)
 
     def variant(self, asked: str) -> Variant | None:
-        """Find the variant that a client calls `asked`. No pattern takes it in another letter case."""
-        name = self._engine_names.get(asked) or self._by_lower_case.get(asked.lower(), "")
-        return self.variants.get(name)
+        """Find the variant that a client calls `asked`. No pattern takes it in another spelling."""
+        return self.variants.get(self._engine_names.get(asked) or self._find_loosely(asked) or "")
 
     def shown(self, ids: Collection[str]) -> list[str]:
         """Choose those of `ids` that the lists show. Further models of the engine, such as adapters, stay."""
@@ -192,6 +211,10 @@ class ModelNames:
     def _by_lower_case(self) -> dict[str, str]:
         return _in_both_spellings({name.lower(): served for name, served in self._engine_names.items()})
 
+    def _find_loosely(self, asked: str) -> str | None:
+        lower, short = loose_spellings(asked)
+        return self._by_lower_case.get(lower) or self._by_lower_case.get(short)
+
     def declares(self, asked: str) -> bool:
         """Tell whether `asked` is one of the service's names. Patterns don't count."""
         return asked in self._engine_names
@@ -202,15 +225,15 @@ class ModelNames:
             return True
         return self._patterns.match(asked) is not None and not self.is_removed(asked)
 
-    def knows_in_any_case(self, asked: str) -> bool:
-        """Tell the same as `knows`, but without regard to letter case, as Ollama does."""
-        return self.knows(asked) or asked.lower() in self._by_lower_case
+    def knows_loosely(self, asked: str) -> bool:
+        """Tell the same as `knows`, but take every spelling that Ollama takes, such as `library/Chat`."""
+        return self.knows(asked) or self._find_loosely(asked) is not None
 
     def for_engine(self, asked: str) -> str:
         """The engine's name for what a client calls `asked`."""
         if (name := self._engine_names.get(asked)) is not None:
             return name
-        name = self._by_lower_case.get(asked.lower())
+        name = self._find_loosely(asked)
         if name is not None and (name in self.variants or not self.knows(asked)):
             return name
         if self.separator and asked.startswith(self.main + self.separator):

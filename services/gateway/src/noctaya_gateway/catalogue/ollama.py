@@ -117,6 +117,11 @@ def list_reply(entries: Iterable[str]) -> Reply:
     return text_reply(f'{{"models":[{",".join(entries)}]}}')
 
 
+def derived_digest(digest: str, *differences: str) -> str:
+    """Make the digest of a name that has the weights of `digest`, but answers differently."""
+    return hashlib.sha256("\0".join((digest, *differences)).encode()).hexdigest()
+
+
 def version_reply(version: str) -> Reply:
     """The answer to `GET /api/version`; `version` is an engine's, or empty."""
     return json_reply(200, {"version": version or API_VERSION})
@@ -131,10 +136,12 @@ def show_reply(entry: Entry, about: ModelDescription, created: int) -> Reply:
     known = {name: length for name, length in lengths.items() if length}
     capabilities = capabilities_of(about)
     context = f"{'num_ctx':<30} {about.context}" if about.context else ""
+    # Continue sends a suffix only if the template has this variable.
+    plain_template = "{{ .Prompt }}{{ .Suffix }}" if "insert" in capabilities else "{{ .Prompt }}"
     shown = {
         "parameters": "\n".join(filter(None, (context, about.parameters))),
-        # Continue sends a suffix only if the template has this variable.
-        "template": "{{ .Prompt }}{{ .Suffix }}" if "insert" in capabilities else "{{ .Prompt }}",
+        "template": about.template or plain_template,
+        **({"system": about.system} if about.system else {}),
         "details": _details(about),
         "model_info": {"general.architecture": kind, **known} if known else {},
         "capabilities": capabilities,

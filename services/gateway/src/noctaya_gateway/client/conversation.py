@@ -113,6 +113,8 @@ class Dispatcher(Protocol):
 
     loop: asyncio.AbstractEventLoop
     outbox: Outbox
+    hides_metrics: bool
+    """Whether clients may read no metrics, not even those of an engine."""
 
     @property
     def notable(self) -> Collection[bytes]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 import urllib.parse
 from typing import Any, Protocol
 
@@ -34,11 +35,14 @@ PATHS = frozenset(
     )
 )
 """Exact paths that are the gateway's own; anything else belongs to the backend."""
+_OF_AN_ENGINE = re.compile(rb"/metrics\?(?:.*&)?model=[^&]")
 
 
-def is_operation(target: bytes) -> bool:
-    """True when `target` is one of the gateway's own paths, with or without a query."""
-    return target.partition(b"?")[0] in PATHS
+def is_operation(request: Request, hides_metrics: bool) -> bool:
+    """True for one of the gateway's own paths. `/metrics?model=NAME` is the engine's, unless it is hidden."""
+    if request.target.partition(b"?")[0] not in PATHS:
+        return False
+    return hides_metrics or not (request.method in (b"GET", b"HEAD") and _OF_AN_ENGINE.match(request.target))
 
 
 class Connection(Protocol):

@@ -240,7 +240,7 @@ class ModelProtocol(HeadTimeout, HttpToolsProtocol):
         self._body_left = request.content_length
         self._parts = []
         self._whole = False
-        if is_operation(request.target) and len(headers) <= MAX_HEADERS:
+        if is_operation(request, dispatcher.hides_metrics) and len(headers) <= MAX_HEADERS:
             self._incoming = Operation(self, request)
         else:
             self._learn(request, target, dispatcher.notable)

@@ -55,6 +55,7 @@ class ProxyContext:
         body_timeout: seconds for the first MiB of a body and for each further one.
         access: the access log; None for none.
         tracing: None when no collector is configured.
+        hides_metrics: whether clients may read no metrics, not even those of an engine.
     """
 
     def __init__(
@@ -65,12 +66,14 @@ class ProxyContext:
         body_timeout: float,
         access: AccessLog | None = None,
         tracing: Tracing | None = None,
+        hides_metrics: bool = False,
     ) -> None:
         self.budget = budget
         self.max_body = max_body
         self.body_timeout = body_timeout
         self.access = access
         self.tracing = tracing
+        self.hides_metrics = hides_metrics
         self.draining = False
         """True from SIGTERM on; readiness of this process, not of a backend."""
         self.exchanges: set[OpenExchange] = set()

@@ -554,6 +554,7 @@ class ServiceDispatcher:
     def __init__(self, context: ProxyContext, service: Service, guard: WebGuard | None = None) -> None:
         self.loop = context.loop
         self.outbox = context.outbox
+        self.hides_metrics = context.hides_metrics
         self._context = context
         self._service = service
         self._guard = guard

@@ -9,7 +9,7 @@ from urllib.parse import parse_qs
 from noctaya_gateway.catalogue import ollama
 from noctaya_gateway.catalogue.entries import Entry
 from noctaya_gateway.catalogue.model_list import describe_model, list_reply, model_in_path
-from noctaya_gateway.catalogue.model_names import LIST_PATH, answer_check, is_check, text_reply
+from noctaya_gateway.catalogue.model_names import answer_check, is_check, is_list_path, text_reply
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.errors import (
@@ -83,7 +83,7 @@ def describe_granted(path: bytes, service: Service, names: Sequence[str]) -> lis
     """Return the entries for the list at `path`, without the members that name a base or a service."""
     models, entries = service.models, []
     for name in names:
-        entry, about = Entry(context=models.entry(name).context), models.about(name)
+        entry, about = Entry(context=models.entry(name).context), models.about_listed(name)
         if path == ollama.TAGS_PATH:
             entries.append(ollama.describe_tag(name, entry, about, models.created))
         elif path != ollama.RUNNING_PATH:
@@ -102,7 +102,7 @@ def _is_loaded(service: Service, name: str) -> bool:
 def _answer_read(transaction: Transaction, service: Service) -> Reply:
     request, path = transaction.request, transaction.request.path
     granted = granted_names(transaction.key, service.names) or ()
-    if path.rstrip(b"/") == LIST_PATH:
+    if is_list_path(path):
         return list_reply(describe_granted(path, service, granted))
     if path in (ollama.TAGS_PATH, ollama.RUNNING_PATH):
         return ollama.list_reply(describe_granted(path, service, granted))

@@ -11,7 +11,7 @@ from noctaya_service.keys.key_file import ClientKey
 from noctaya_gateway.bodies.body import RequestBody
 from noctaya_gateway.bodies.model_name import syntax_error
 from noctaya_gateway.catalogue import ollama
-from noctaya_gateway.catalogue.model_names import State, answer_check, is_check
+from noctaya_gateway.catalogue.model_names import SHORT_LIST_PATH, State, answer_check, is_check
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.errors import BadRequest, GatewayError, ObjectNotFound, StaysLoaded
@@ -20,6 +20,7 @@ from noctaya_gateway.services.inference import MAIN_PATHS, wrong_task
 from noctaya_gateway.services.service import Service
 
 _READS: Final = (b"GET", b"HEAD")
+_KNOWN_ENGINES: Final = ("llamacpp", "vllm", "sglang", "ollama")
 
 
 def is_show(request: Request) -> bool:
@@ -92,7 +93,7 @@ def stand_in(service: Service, request: Request, body: RequestBody, status: int)
 def answer_pull(service: Service, body: RequestBody) -> Reply | None:
     """Report the success of a pull if its model is served already; None for any other model."""
     request = ollama_request(body)
-    is_served = service.names.knows_in_any_case(ollama.requested_model(request))
+    is_served = service.names.knows_loosely(ollama.requested_model(request))
     return ollama.pulled_reply(request) if is_served else None
 
 
@@ -110,6 +111,10 @@ def _has_unknown_names(service: Service) -> bool:
 
 def _is_live(service: Service, path: bytes) -> bool:
     """Tell whether a running engine answers this path best. It does not know when its model sleeps."""
+    if path.startswith(SHORT_LIST_PATH):
+        # An unknown program, or llama-server as a router, may mean something else by this path.
+        is_unknown = service.models.engine not in _KNOWN_ENGINES
+        return service.remote is None and (is_unknown or service.models.has_several)
     is_undescribed = service.models.description.sleep_after is None
     asks_engine = path == ollama.VERSION_PATH or (path == ollama.RUNNING_PATH and is_undescribed)
     return asks_engine and may_run_ollama(service)

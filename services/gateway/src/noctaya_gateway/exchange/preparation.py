@@ -137,7 +137,8 @@ class Preparation:
         path = request.target.partition(b"?")[0]
         uses_model = service.inference.ask(request.method, request.target) or is_show(request)
         if uses_model or (self._routed_by_body and path not in MANAGEMENT_PATHS):
-            knows = names.knows_in_any_case if path.startswith(b"/api/") else names.knows
+            is_loose = path.startswith(b"/api/") or service.models.engine == "ollama"
+            knows = names.knows_loosely if is_loose else names.knows
             is_known = self._routed_by_body or knows(named.name)
         else:  # no pattern may choose a model to pull, and no alias one to delete
             is_known = named.name in names.ids and path != DELETE_PATH

@@ -11,7 +11,8 @@ from typing import Final
 from urllib.parse import unquote_to_bytes
 
 from noctaya_gateway.catalogue import ollama
-from noctaya_gateway.catalogue.model_names import CHECK_PATHS, LIST_PATH
+from noctaya_gateway.catalogue.model_list import MODEL_PATHS
+from noctaya_gateway.catalogue.model_names import CHECK_PATHS, LIST_PATH, SHORT_LIST_PATH
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.errors import AdminRoute, ClosedRoute
 from noctaya_gateway.exchange.own_answers import is_show
@@ -22,7 +23,7 @@ from noctaya_gateway.services.inference import InferencePaths
 READS: Final = frozenset(
     (
         *CHECK_PATHS,
-        *(LIST_PATH, ollama.TAGS_PATH, ollama.RUNNING_PATH, ollama.VERSION_PATH),
+        *(LIST_PATH, SHORT_LIST_PATH, ollama.TAGS_PATH, ollama.RUNNING_PATH, ollama.VERSION_PATH),
         *(b"/metrics", b"/version", b"/load", b"/tokenizer_info"),  # vLLM
         *(b"/ready", b"/model_info", b"/get_model_info", b"/v1/loads"),  # SGLang
     )
@@ -46,7 +47,7 @@ def check_standby_route(request: Request, inference: InferencePaths) -> None:
 
 def _is_listed(request: Request, path: bytes, inference: InferencePaths) -> bool:
     if request.safe and not request.upgrade:
-        if path in READS or path.startswith(LIST_PATH + b"/"):
+        if path in READS or path.startswith(MODEL_PATHS):
             return True
         if request.method == b"OPTIONS":  # a browser's preflight, which the engine may answer itself
             return inference.ask(b"POST", path)

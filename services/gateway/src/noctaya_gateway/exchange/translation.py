@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from noctaya_gateway.backends.response_head import FilteredHead
     from noctaya_gateway.client.conversation import Header
     from noctaya_gateway.client.request import Request
+    from noctaya_gateway.services.request_notes import Note
     from noctaya_gateway.services.service import Service
 
 LARGEST_HELD: Final = 32 * MEBIBYTE
@@ -96,7 +97,7 @@ def _plan(service: Service, transaction: Transaction) -> Calls:
     about = service.models.about(name)
     engine = EngineTraits(
         kind=engine_kind(service),
-        model=names.for_engine(name) if names.knows_in_any_case(name) else name,
+        model=names.for_engine(name) if names.knows_loosely(name) else name,
         client_model=transaction.answer.client_model or name,
         context=about.context,
         capabilities=about.capabilities,
@@ -159,7 +160,7 @@ class _CallAnswer(Answer):
         if status >= 300:
             self.reader, self.is_last = Reader(), False
         elif self.is_last and self.translation is not None:
-            self.translation.drop_request()
+            self.translation.note_accepted()
 
     def data(self, data: bytes, inflated: bool = False) -> None:
         """Translate the next bytes."""
@@ -187,6 +188,7 @@ class Translation:
         self._answer: _CallAnswer | None = None
         self._budget, self._charged = service.budget, 0
         self._sent_at = 0.0
+        self._note: Note | None = None
 
     # As an upstream
 
@@ -265,7 +267,7 @@ class Translation:
         attempt.choice = original.choice
         attempt.body.charge(self._budget)
         attempt.body.arrived(body, True, True)
-        self._sent_at = monotonic()
+        self._sent_at, self._note = monotonic(), call.note
         self._upstream = _plain_upstream(self, attempt, service, OPTIONAL_FIELDS)
         assert original.address is not None
         self._upstream.forward(original.address)
@@ -286,8 +288,10 @@ class Translation:
         self._upstream = self._call = self._answer = None
         self._charged = 0
 
-    def drop_request(self) -> None:
-        """Free the request, which the engine has accepted."""
+    def note_accepted(self) -> None:
+        """Free the request, which the engine has accepted, and note what it has lost."""
+        if self._note is not None:
+            self._service.notes.add(self._note)
         self._calls = None
         self._transaction.body.release()
 

@@ -17,6 +17,7 @@ from noctaya_gateway.client.wire import chunk, render_request_head
 from noctaya_gateway.errors import BackendUnavailable, GatewayError, InputTooLong, UseHttp
 from noctaya_gateway.exchange.dialler import Dialler
 from noctaya_gateway.exchange.evidence import checksum_of, note_end, note_given_up
+from noctaya_gateway.exchange.llama_server import DIFFERING_PATHS, request_to_send
 from noctaya_gateway.exchange.own_answers import stand_in
 from noctaya_gateway.exchange.priority import with_priority
 from noctaya_gateway.exchange.tokens.asked_stream import AskedStream
@@ -259,6 +260,8 @@ class Upstream:
             length, identity_coding = sum(map(len, parts)), True
         if body.held > SAMPLED_ABOVE:
             self._sample = sample_of(body.parts, body.held)
+        if request.target.startswith(DIFFERING_PATHS):
+            request = request_to_send(transaction, self._service)
         head = render_request_head(request, length, traceparent, identity_coding, lines=lines)
         if body.whole and len(parts) == 1:
             connection.send_whole(head, parts[0], transaction.context.outbox)

@@ -65,7 +65,7 @@ def choose_variant(transaction: Transaction, service: Service) -> bool:
         if is_rewritten or names.is_of_variant(_name_so_far(transaction)):
             raise
         return True  # the engine judges it, as without variants
-    if in_url and not names.knows_in_any_case(choice.asked):
+    if in_url and not names.knows_loosely(choice.asked):
         choice.asked = in_url
     if names.has_adapters or names.is_of_variant(choice.asked):
         _adopt(choice, transaction, service)
@@ -208,6 +208,6 @@ def _require_declared(choice: Choice, names: ModelNames) -> None:
         return
     if names.table is UNREAD_TABLE:
         raise VariantUnavailable("The gateway has not got the model's variants yet. Try again shortly.")
-    knows = names.knows_in_any_case if choice.path.startswith(b"/api/") else names.knows
+    knows = names.knows_loosely if choice.path.startswith(b"/api/") else names.knows
     if not (knows(asked) and names.declares(names.for_engine(asked))):
         raise UnknownModel(f"The model {asked[:200]!r} does not exist. GET /v1/models lists the models.")

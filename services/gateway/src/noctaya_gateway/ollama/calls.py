@@ -30,6 +30,7 @@ from noctaya_gateway.ollama.options import (
     token_limit,
 )
 from noctaya_gateway.ollama.requests import Chat, Embed, Generate, Generation, Inference, Message, OldEmbed
+from noctaya_gateway.services.request_notes import Note, input_cut, messages_dropped
 
 COMPLETION_TOKENS: Final = 4096
 """The limit of a completion that sets none. Without a limit, engines other than llama-server stop at 16."""
@@ -47,6 +48,8 @@ class Call(NamedTuple):
     path: bytes
     fields: dict[str, Any]
     reader: Reader | None = None
+    note: Note | None = None
+    """What the request has lost if the engine accepts this call."""
 
 
 Calls = Generator[Call, bytes, Reply | None]
@@ -107,10 +110,13 @@ def _chat_calls(
         limit = {"max_tokens": tokens}
         # Most servers refuse a limit above the rest of the context. Without a limit, they stop at its end.
         limits = [limit] if engine.kind == LLAMACPP else [limit, {}]
+    total = len(messages)
     while messages:
+        dropped = total - len(messages)
+        note = messages_dropped(dropped, total, engine.context) if dropped else None
         for limit in limits:
             chat = {**fields, **limit, "messages": messages}
-            yield _stream(b"/v1/chat/completions", chat, request, engine, keep)
+            yield _stream(b"/v1/chat/completions", chat, request, engine, keep)._replace(note=note)
         messages = [] if request.truncate is False else without_oldest(messages, engine.context)
 
 
@@ -177,7 +183,7 @@ def _embed(request: Embed | OldEmbed, engine: EngineTraits) -> Calls:
     shortened = []
     for text in texts:
         shortened.append((yield from _shorten(text, limit)))  # noqa: PERF401  no comprehension may yield
-    yield call(shortened)
+    yield call(shortened)._replace(note=input_cut(limit))
     return None
 
 

@@ -189,6 +189,7 @@ def _listed(service: Service, unreachable_names: Mapping[str, str]) -> ListedSer
         resumed=service.resumed.total,
         adapters=None if service.watch is None else service.watch.adapters.report(),
         prompt_cache_problem="" if service.prompt_cache is None else service.prompt_cache.problem,
+        notes=tuple(service.notes.by_reason.values()),
         probe=probe,
     )
 

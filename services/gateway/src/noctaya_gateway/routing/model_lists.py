@@ -34,7 +34,7 @@ def describe_service(
         running = models.running(models.tag_names(ids)) if service.ready and service.remote is None else ()
         return [
             ollama.describe_running(
-                name, models.entry(name), models.about(name), listed.created, service.idle
+                name, models.entry(name), models.about_listed(name), listed.created, service.idle
             )
             for name in running
         ]
@@ -44,7 +44,7 @@ def describe_service(
         if not is_first_target(service, shared):
             continue
         if path == ollama.TAGS_PATH:
-            abouts = [target.models.about(name) for target in shared or (service,)]
+            abouts = [target.models.about_listed(name) for target in shared or (service,)]
             varies = len(set(map(ollama.capabilities_of, abouts))) > 1
             entries.append(
                 ollama.describe_tag(name, models.entry(name), abouts[0], listed.created, varies=varies)

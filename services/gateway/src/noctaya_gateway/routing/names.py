@@ -22,7 +22,7 @@ from typing import NamedTuple
 from noctaya_service.text.labels import spellings
 
 from noctaya_gateway.backends.search_domains import SERVICE_SUFFIX, absolute, machine_search_domains
-from noctaya_gateway.catalogue.model_names import LATEST, other_spelling
+from noctaya_gateway.catalogue.model_names import LATEST, loose_spellings, other_spelling
 from noctaya_gateway.catalogue.patterns import Patterns, is_pattern
 from noctaya_gateway.documents.document import ServiceDocument
 from noctaya_gateway.documents.hosts import comparable_host
@@ -178,6 +178,10 @@ class Names:
         """Whether some alias has several targets."""
         return bool(self._names.lists or self._patterns.lists)
 
+    def is_list(self, name: str) -> bool:
+        """Tell whether `name` is an alias with several targets."""
+        return name in self._names.lists
+
     def owners(self, name: str) -> tuple[str, ...]:
         """The keys of the services that a client calls `name`: none, one, or the targets of a list."""
         if found := self._names.owners.get(name):
@@ -199,7 +203,7 @@ class Names:
         return set() if pattern is None else self._patterns.later_targets(pattern)
 
     def spellings(self, name: str) -> list[str]:
-        """List the names that lead to a service and equal `name` but for letter case and `:latest`.
+        """List the names that lead to a service and that Ollama would take for `name`.
 
         A configured name stands for itself. Else those of services with keys come first, and a pattern last.
         """
@@ -211,7 +215,8 @@ class Names:
             self._by_plain_name = {}
             for each in (*configured, *learned):
                 self._by_plain_name.setdefault(_plain(each), []).append(each)
-        found = (*self._by_plain_name.get(_plain(name), ()), name)
+        whole, short = (self._by_plain_name.get(_plain(each)) for each in loose_spellings(name))
+        found = (*(whole or short or ()), name)
 
         def rank(each: str) -> tuple[bool, ...]:
             return *self._precedence(self.owners(each)), each in exact and each in learned

@@ -380,6 +380,7 @@ class RoutingDispatcher:
     def __init__(self, context: ProxyContext, table: ServiceTable, guard: WebGuard | None = None) -> None:
         self.loop = context.loop
         self.outbox = context.outbox
+        self.hides_metrics = context.hides_metrics
         self.notable = NOTABLE | CREDENTIAL_HEADERS
         self._context = context
         self._table = table

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
@@ -13,8 +14,8 @@ from noctaya_service.keys.key_file import ClientKey
 from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.catalogue import ollama
-from noctaya_gateway.catalogue.model_list import list_reply, model_in_path
-from noctaya_gateway.catalogue.model_names import LIST_PATH, ModelNames, text_reply
+from noctaya_gateway.catalogue.model_list import Shared, list_reply, model_in_path
+from noctaya_gateway.catalogue.model_names import ModelNames, is_list_path, text_reply
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
 from noctaya_gateway.documents.contents import Change, Removed
@@ -153,6 +154,7 @@ class ServiceTable:
             if service.fallback is not None:
                 service.fallback.link(self._services.get(f"{service.namespace}/{service.fallback.name}"))
         self.has_lists = self._names.has_lists
+        self._mark_shared()
         staying = [service for service in self if not service.leaving] if self._catching else []
         self.catch_all = staying[0] if len(staying) == 1 and staying[0].key in self._catching else None
         self._by_host.clear()
@@ -164,6 +166,13 @@ class ServiceTable:
         if len(self._services) != before:
             log.info("services changed", extra={"services": len(self._services)})
         self.changed()
+
+    def _mark_shared(self) -> None:
+        """Tell each service which weights and aliases others have too, since its digests must differ then."""
+        users = Counter(service.models.description.digest for service in self if not service.leaving)
+        for service in self:
+            key = service.key if users[service.models.description.digest] > 1 else ""
+            service.models.shared = Shared(key, frozenset(filter(self._names.is_list, service.names.aliases)))
 
     def _shared_cors(self) -> Cors:
         """Allow each page that some service allows, since a preflight names no model."""
@@ -253,10 +262,20 @@ class ServiceTable:
                 )
             service = choose_target(suited_targets(targets, b"" if request is None else request.target))
             return service, service.auth.check(credentials)
+        elif not owners and (spelled := self._spelled_for_ollama(name, credentials)):
+            return self.resolve(spelled, credentials, request)
         raise self.access.unknown_model(name, credentials)
 
+    def _spelled_for_ollama(self, name: str, credentials: Credentials) -> str:
+        """Find the model on Ollama that an unknown name means. Ollama takes its spellings on /v1 too."""
+        for spelling in self._names.spellings(name):
+            services = self._allowed(spelling, credentials)
+            if services and all(service.models.engine == "ollama" for service in services):
+                return spelling
+        return ""
+
     def spelled(self, name: str, request: Request) -> str:
-        """Correct the letter case of a name on Ollama's routes, but only to a model that the key may use."""
+        """Correct the spelling of a name on Ollama's routes, but only to a model that the key may use."""
         if not request.target.startswith(b"/api/"):
             return name
         names, credentials = self._names, request.credentials
@@ -294,7 +313,7 @@ class ServiceTable:
     def is_list(self, request: Request) -> bool:
         """Whether a safe request asks for the list of models."""
         path = request.target.partition(b"?")[0]
-        return path in _OLLAMA_LISTS or path.rstrip(b"/") == LIST_PATH
+        return path in _OLLAMA_LISTS or is_list_path(path)
 
     def list_entries(self, request: Request) -> Iterator[list[str]]:
         """The entries of each service for `render_list`, of those that the request's key opens. Services may
@@ -315,7 +334,7 @@ class ServiceTable:
 
     def render_list(self, request: Request, entries: Iterable[str]) -> Reply:
         """The answer to a request for the list."""
-        return list_reply(entries) if request.target.startswith(LIST_PATH) else ollama.list_reply(entries)
+        return list_reply(entries) if is_list_path(request.path) else ollama.list_reply(entries)
 
     def answer(self, request: Request) -> Reply:
         """The answer to a safe request that names no service. Raises its refusal."""

@@ -58,6 +58,7 @@ from noctaya_gateway.services.counts import NO_SILENCE, Counts
 from noctaya_gateway.services.inference import inference_paths, refused_paths
 from noctaya_gateway.services.provider import Provider
 from noctaya_gateway.services.replica_watch import ReplicaWatch
+from noctaya_gateway.services.request_notes import RequestNotes
 from noctaya_gateway.services.settings import ServiceSettings
 from noctaya_gateway.services.standby import Standby
 from noctaya_gateway.timers import Timers
@@ -83,9 +84,9 @@ class Service:
         "__weakref__", "_local_pages", "_queue", "_ready_at", "_timers", "activation", "admin_routes",
         "admission", "auth", "balancer", "budget", "cors", "cors_enabled", "counts", "delivery", "demand",
         "failures", "fallback", "heartbeats", "held_requests", "inference", "key", "leaving", "limits",
-        "line", "load", "log_name", "models", "name", "names", "namespace", "notable", "pool", "prewarming",
-        "prompt_cache", "refused_paths", "reject_cold", "remote", "removed", "resumed", "room", "settings",
-        "silence", "source", "standby", "timeline", "turn", "unloading", "watch",
+        "line", "load", "log_name", "models", "name", "names", "namespace", "notable", "notes", "pool",
+        "prewarming", "prompt_cache", "refused_paths", "reject_cold", "remote", "removed", "resumed", "room",
+        "settings", "silence", "source", "standby", "timeline", "turn", "unloading", "watch",
     )  # fmt: skip
 
     names: ModelNames
@@ -121,6 +122,7 @@ class Service:
         self._local_pages = local_pages
         """Whether this machine's web pages may call while the settings name no CORS origins."""
         self.counts = Counts()
+        self.notes = RequestNotes(self.log_name)
         self.silence = NO_SILENCE
         self.timeline = ActivationTimeline()
         self.balancer = balancer = Balancer(timers.time)

@@ -49,6 +49,11 @@ class Variant:
         """What is wrong with its parameters; empty if nothing is."""
         return "; ".join(parameter_problems(self._defaults | self._overrides))
 
+    @property
+    def is_like_base(self) -> bool:
+        """Whether it is only another name of its base."""
+        return not (self.adapter or self._defaults or self._overrides)
+
     @cached_property
     def changes_size(self) -> bool:
         """Whether a request may need more of the context than the client's body says."""

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from noctaya_api.conditions import Phase
+from noctaya_api.gateway_services import RequestNote
 from noctaya_api.v1alpha1.vendor import Vendor
 from pydantic import BaseModel, ConfigDict
 
@@ -94,6 +95,8 @@ class RunningService(_Document):
     has_open_replica: bool | None = None
     """Whether the gateway sends new requests to a replica."""
     line: Line = Line()
+    notes: tuple[RequestNote, ...] = ()
+    """What was ignored or cut in its requests."""
     prompt_cache: PromptCacheView = PromptCacheView()
     planned_size: Size | None = None
     """Of one replica, before this run has measured it."""
@@ -136,6 +139,7 @@ class RunningService(_Document):
             fallback_failure=self.fallback_failure,
             has_open_replica=self.has_open_replica,
             line=self.line,
+            notes=self.notes,
         )
         return with_numbers(view, numbers)
 

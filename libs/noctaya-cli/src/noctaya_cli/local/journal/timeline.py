@@ -104,6 +104,8 @@ class Reported:
     moments: dict[str, float] = field(default_factory=dict)
     wakes: set[str] = field(default_factory=set)
     """The ids of their activations."""
+    notes: set[str] = field(default_factory=set)
+    """The reasons of the notes on its requests."""
 
 
 class TimelineRecorder:

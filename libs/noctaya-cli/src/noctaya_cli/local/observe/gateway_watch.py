@@ -189,6 +189,10 @@ class GatewayWatch:
             text = f"{failed.message.removesuffix('.')}; requests wait for {self._service} itself"
             self._events.emit(EventKind.WARNING, {"text": text}, service=self._service)
         self._fallback_fails = failed is not None
+        for note in stats.notes:
+            if note.reason not in self._reported.notes:
+                self._events.emit(EventKind.WARNING, {"text": note.message}, service=self._service)
+        self._reported.notes = {note.reason for note in stats.notes}
         for name, reason in stats.unreachable_names.items():
             if name not in self._unreachable:
                 self._events.emit(EventKind.NOTE, {"text": reason}, service=self._service)

@@ -173,6 +173,7 @@ class ServiceStatus:
             malformed_keys=listed is not None and listed.key_file_malformed,
             fallback_problem=listed.fallback_problem if listed else "",
             fallback_failure=listed.fallback_failure if listed else "",
+            notes=listed.notes if listed else (),
             prompt_cache=self._prompt_cache(),
             needs=self.needs,
             routed=self.routed,

@@ -50,6 +50,12 @@ def parse_lines(uri: str, lines: Iterable[str]) -> tuple[dict[str, str], dict[st
     return texts, parameters
 
 
+def stated_texts(lines: Iterable[str]) -> dict[str, str]:
+    """Find the `template` and the `system` prompt among any lines of a Modelfile. Pure."""
+    matches = (_LINE.fullmatch(line.strip()) for line in lines)
+    return {found["kind"].lower(): found["value"] for found in matches if found and found["kind"]}
+
+
 def link_model(model: OllamaModel, store: Path, name: str, lines: Iterable[str]) -> None:
     """Put the model into `store` under this name. Raises OptionError or OSError."""
     blobs, changed = store / "blobs", changed_layers(model, lines)
