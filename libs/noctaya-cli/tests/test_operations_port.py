@@ -9,7 +9,7 @@ import pytest
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.gateway_plan import operations_address
-from noctaya_cli.local.plan.ports import PortPool, own_port
+from noctaya_cli.local.plan.ports import PortPool
 from noctaya_kit import eventually, free_ports
 
 from .running import Run, ask
@@ -53,9 +53,7 @@ def test_the_gateways_variable_wins_and_gets_a_real_port() -> None:
     assert operations_address(OPTIONS, [], pool) is None
 
 
-def test_no_service_gets_the_operations_port() -> None:
+def test_the_operations_port_is_not_the_shared_one() -> None:
     pool, (first,) = PortPool(), free_ports(1)
-    pool.reserve(first + 1)
-    assert own_port("127.0.0.1", after=first, pool=pool) > first + 1
     with pytest.raises(OptionError, match="must differ from --port"):
         operations_address(replace(OPTIONS, port=first, operations_port=first), [], pool)

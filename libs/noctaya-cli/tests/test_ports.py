@@ -3,7 +3,6 @@
 import random
 import socket
 from collections.abc import Iterator
-from contextlib import suppress
 
 import pytest
 from noctaya_cli.local.plan.ports import (
@@ -11,7 +10,6 @@ from noctaya_cli.local.plan.ports import (
     PortPool,
     PortUnavailable,
     check_free,
-    own_port,
     port_range,
     shared_port,
 )
@@ -52,22 +50,6 @@ def test_replica_ports_are_outside_the_ephemeral_range() -> None:
         assert not low <= ephemeral.getsockname()[1] <= high
 
 
-def test_the_first_service_gets_the_wanted_port_and_the_others_the_next_free_ones() -> None:
-    pool, neighbour = PortPool(), None
-    while neighbour is None:
-        first = pool.take()
-        with suppress(OSError):  # another test's program may have the next port
-            neighbour = socket.create_server((LOOPBACK, first + 1))
-    with neighbour:
-        ports = [
-            shared_port(LOOPBACK, first, pool),
-            *(own_port(LOOPBACK, after=first, pool=pool) for _ in "ab"),
-        ]
-    assert ports[0] == first
-    assert first + 1 not in ports
-    assert ports == sorted(set(ports))
-
-
 def test_a_wanted_port_that_is_taken_is_an_error(taken: int) -> None:
     with pytest.raises(PortUnavailable, match=str(taken)):
         shared_port(LOOPBACK, taken, PortPool())
@@ -75,4 +57,4 @@ def test_a_wanted_port_that_is_taken_is_an_error(taken: int) -> None:
 
 def test_port_0_takes_any_free_ports() -> None:
     pool = PortPool()
-    assert 0 < shared_port(LOOPBACK, 0, pool) != own_port(LOOPBACK, after=0, pool=pool) > 0
+    assert 0 < shared_port(LOOPBACK, 0, pool) != pool.take() > 0

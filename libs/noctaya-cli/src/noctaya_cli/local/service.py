@@ -307,9 +307,9 @@ class LocalService:
         """Let requests wait for the next engine, although starts of this engine have failed."""
         self._files.forget_failures()
 
-    def withdraw(self) -> None:
+    def withdraw(self, reason: str) -> None:
         """It is removed from the run: refuse the requests that wait for it, and forget its pin or sleep."""
-        self._files.refuse(f"{self.plan.name} was removed from this run")
+        self._files.refuse(reason)
         self._requests.forget_keep()
 
     def forget_requests(self) -> None:

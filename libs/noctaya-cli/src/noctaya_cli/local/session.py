@@ -33,7 +33,7 @@ from noctaya_cli.local.journal.events import RUN, EventFile, EventKind, EventLog
 from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.memory.watch import MemoryWatch, make_reader, make_watch
 from noctaya_cli.local.plan.engine_environment import write_engine_key
-from noctaya_cli.local.plan.gateway_plan import operations_address
+from noctaya_cli.local.plan.gateway_plan import drain_seconds, operations_address
 from noctaya_cli.local.plan.loading import check_standby_applies, make_plans, start_warnings
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, shared_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -46,6 +46,7 @@ from noctaya_cli.local.replicas.child import Spawn, base_environment, spawn_guar
 from noctaya_cli.local.replicas.log_tail import LogFollower
 from noctaya_cli.local.replicas.probing import ProbeClient
 from noctaya_cli.local.report.display import LiveView, PlainLines
+from noctaya_cli.local.report.ending import describe_ending
 from noctaya_cli.local.report.run_file import RunFile
 from noctaya_cli.local.report.usage import saving_recorder
 from noctaya_cli.local.scaling.preload import Preloader
@@ -292,10 +293,8 @@ async def run_plans(
         def stopping() -> None:
             if rotation is not None:
                 rotation.close()
-            if isinstance(view, LiveView):
-                view.closing = "stopping: running answers may finish · Ctrl-C again ends them at once"
-            else:
-                view.line(RUN, "stopping")
+            seconds = drain_seconds(plans, options.gateway_settings)
+            view.show_ending(describe_ending(fleet.statuses(), seconds=seconds))
 
         def fields() -> dict[str, Any]:
             return {

@@ -29,6 +29,7 @@ from noctaya_cli.local.directory.machine import Machine, write_atomically
 from noctaya_cli.local.facts.ending import Exit, describe_ending
 from noctaya_cli.local.journal.events import RUN, EventKind, EventLog
 from noctaya_cli.local.plan.gateway_plan import (
+    LEFT_OUT_MESSAGE,
     Route,
     address,
     failure_file,
@@ -75,9 +76,7 @@ _LOGGED_KINDS: Final = {
 REVISION = "run"
 """The name under which the gateway reports the revision of the documents in force."""
 REMOVED = json.dumps({"state": names.NOTICE_ASLEEP, "message": "the service was removed from this run"})
-LEFT_OUT = json.dumps(
-    {"state": names.NOTICE_FAILED, "message": "the model is left out for now; `noctaya status` says why"}
-)
+LEFT_OUT = json.dumps({"state": names.NOTICE_FAILED, "message": LEFT_OUT_MESSAGE})
 
 
 class Documents:

@@ -24,6 +24,7 @@ class EventKind(StrEnum):
 
     ADDRESS = "address"
     SERVICE_STARTED = "service_started"
+    OWN_ADDRESS = "own_address"
     SERVICE_STOPPED = "service_stopped"
     GATEWAY_STARTED = "gateway_started"
     GATEWAY_EXITED = "gateway_exited"

@@ -5,13 +5,14 @@ The gateway is run like any replica (replica.py), from a plan that says how.
 """
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
 from noctaya_api import names
 from noctaya_api.aliases import Targets, alias_fields
-from noctaya_api.duration import format_duration
+from noctaya_api.duration import format_duration, parse_duration
 from noctaya_api.keep import Keep
 from noctaya_api.messages.model_description import NO_DESCRIPTION
 from noctaya_api.messages.prompt_cache import SAVE_SECONDS
@@ -39,6 +40,7 @@ EXIT_ALLOWANCE = 10.0
 """Seconds the gateway gets beyond its own drain budget before it is killed."""
 BACKEND = "http://localhost"
 """The required backend URL: scheme and Host header of probes. The addresses come from the endpoints file."""
+LEFT_OUT_MESSAGE = "the model is left out for now; `noctaya status` says why"
 
 
 def endpoints_file(directory: Path, service: str) -> Path:
@@ -96,7 +98,7 @@ class Route:
     removed: bool = False
     """Whether it is kept only for the answers that still run."""
     left_out: bool = False
-    """Whether it only holds the names of a model that can't be had."""
+    """Whether its model can't be had. Unless it is also `removed`, it only holds that model's names."""
     by_name: bool = False
     """Whether requests must name it even while it is the only service."""
     supervisor_port: int | None = None
@@ -174,6 +176,13 @@ def longest_drain(services: Sequence[ServicePlan]) -> float:
     return max((service.endpoint.drain_timeout for service in services), default=EndpointPlan().drain_timeout)
 
 
+def drain_seconds(services: Sequence[ServicePlan], overrides: Mapping[str, str]) -> float:
+    """Return the same for a gateway that has `overrides`. It does not start with one that is invalid."""
+    with suppress(KeyError, ValueError):
+        return parse_duration(overrides[names.ENV_DRAIN_TIMEOUT])
+    return longest_drain(services)
+
+
 def service_document(
     route: Route, *, directory: Path, created: datetime, overrides: Mapping[str, str]
 ) -> dict[str, object]:
@@ -198,12 +207,13 @@ def service_document(
     document |= {"name": service.name, "namespace": service.namespace}
     if route.left_out:
         settings[names.ENV_PREWARMING_FILE] = str(left_out_notice_file(directory))
-    elif not route.removed:
+    elif route.removed:
+        settings[names.ENV_PREWARMING_FILE] = str(removed_notice_file(directory))
+    else:
         settings[names.ENV_STOP_FILE] = str(stop_file(directory, service.name))
     if route.removed:
         # Its names are free for others at once. Its port stays, since closing that would cut streams.
         document["leaving"] = True
-        settings[names.ENV_PREWARMING_FILE] = str(removed_notice_file(directory))
     else:
         document |= {
             "models": _model_names(service.endpoint.served, overrides),

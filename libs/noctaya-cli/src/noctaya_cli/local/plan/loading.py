@@ -4,6 +4,7 @@ import os
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
 from noctaya_api.aliases import Targets
@@ -86,16 +87,41 @@ def plan_run(written: Manifests, options: RunOptions, *, path: str) -> list[Serv
     check_variant_names(plans, aliases)
     apart = any(gateway.spec.operations_port for gateway in manifests.gateways)
     leading_to = aliases_by_target(aliases)
-    plans = [replace(plan, aliases={**plan.aliases, **leading_to[plan.name]}) for plan in plans]
-    plans = [replace(plan, operations_apart=apart) for plan in plans]
-    plans = [replace(plan, listed_as=options.listed_as.get(plan.name, ())) for plan in plans]
     given = {model.service.name for model in options.given}
     origin = Origin.MODELS_FILE if options.models_file else Origin.OPTIONS
-    plans = [replace(plan, origin=origin) if plan.name in given else plan for plan in plans]
+    places = _places(written, options)
+    plans = [
+        replace(
+            plan,
+            aliases={**plan.aliases, **leading_to[plan.name]},
+            operations_apart=apart,
+            listed_as=options.listed_as.get(plan.name, ()),
+            origin=origin if plan.name in given else plan.origin,
+            place=places.get(plan.name, ""),
+        )
+        for plan in plans
+    ]
     plans = with_alias_notes(plans, aliases)
     ignored = (note("alias", text) for text in ignored_aliases(manifests.gateways))
     plans[0] = replace(plans[0], notes=(*plans[0].notes, *ignored))
     return check_keys(plans, manifests, options)
+
+
+def _places(written: Manifests, options: RunOptions) -> dict[str, str]:
+    """Find each service's `ServicePlan.place`. Links stay as they are, since an update may swap them."""
+    absolute = cache(os.path.abspath)
+    places = {}
+    for service in written.services:
+        file, _, _line = written.places.get(f"LLMService/{service.name}", "").rpartition(":")
+        places[service.name] = absolute(file)
+    for model in options.given:
+        if options.models_file and (isinstance(model, CommandModel) or model.spec.from_file):
+            places[model.service.name] = absolute(options.models_file)
+        elif path := model.spec.files.path:
+            places[model.service.name] = absolute(path)
+        else:
+            places[model.service.name] = model.spec.uri
+    return places
 
 
 def aliases_by_target(aliases: Targets) -> defaultdict[str, dict[str, tuple[str, ...]]]:

@@ -5,7 +5,6 @@ listens, and meanwhile an outgoing connection of any program may be given an eph
 been handed out stays reserved in this process until it is given back.
 """
 
-import contextlib
 import os
 import random
 import socket
@@ -114,19 +113,6 @@ def check_shared(host: str, port: int) -> None:
         check_free(host, port)
     except PortUnavailable as error:
         raise PortUnavailable(f"{error}; choose another --port or --host") from error
-
-
-def own_port(host: str, *, after: int, pool: PortPool) -> int:
-    """A port for one service: the next free one after `after`, or any for 0. Raises PortUnavailable."""
-    if after == 0:
-        return pool.take()
-    for candidate in range(after + 1, 65536):
-        if candidate not in pool:
-            with contextlib.suppress(PortUnavailable):
-                check_free(host, candidate)
-                pool.reserve(candidate)
-                return candidate
-    raise PortUnavailable(f"no free ports from {after} upwards")
 
 
 def port_range() -> tuple[int, int]:

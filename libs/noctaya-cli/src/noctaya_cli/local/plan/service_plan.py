@@ -300,6 +300,8 @@ class ServicePlan:
     """Of a model's own build; empty for the program on the PATH."""
     family: str = ""
     origin: Origin = Origin.MANIFEST
+    place: str = field(default="", compare=False)
+    """The file that defines it, or its source if it is from the command line. Tells namesakes apart."""
     notes: tuple[Note, ...] = ()
     warning: str = ""
     """What can be reached without a key, perhaps by mistake."""

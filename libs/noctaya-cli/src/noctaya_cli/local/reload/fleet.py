@@ -4,7 +4,7 @@ One lookout watches for all services that rest, so that a model without a replic
 """
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -21,9 +21,11 @@ from noctaya_cli.local.journal.events import RUN, Event, EventKind, EventLog, no
 from noctaya_cli.local.observe.gateway_watch import STATS_INTERVAL
 from noctaya_cli.local.plan.gateway_plan import Route, left_out_route
 from noctaya_cli.local.plan.loading import aliases_by_target, hold_weights
-from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, display_host, own_port
+from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.plan.service_plan import ServicePlan
+from noctaya_cli.local.reload.own_ports import FirstModel, OwnPorts
 from noctaya_cli.local.reload.slot import Slot, SlotHost
+from noctaya_cli.local.report.ending import NO_MORE_STARTS, may_still_answer
 from noctaya_cli.local.report.sentences import curl_line
 from noctaya_cli.local.report.status import ServiceStatus
 from noctaya_cli.local.scaling.preload import Preloadable
@@ -38,6 +40,16 @@ FILES_INTERVAL: Final = 0.2
 """Seconds between two looks for what commands ask."""
 SERVICES_PER_SECOND: Final = 100
 """The most whose numbers are read. No request waits for this, since the scaler's stream announces it."""
+
+
+def _needs_names(plans: Sequence[ServicePlan], options: RunOptions, absent: Collection[str]) -> bool:
+    """Tell whether requests must name their model even while there is only one."""
+    return bool(absent or options.models_file) or any(plan.remote for plan in plans)
+
+
+def _gets_every_request(plans: Sequence[ServicePlan], options: RunOptions, absent: Collection[str]) -> bool:
+    """Tell whether the shared address leads to a single service, which then needs no address of its own."""
+    return len(plans) == 1 and not (plans[0].aliases or _needs_names(plans, options, absent))
 
 
 class Fleet:
@@ -64,7 +76,6 @@ class Fleet:
         """The address of all models; empty while one service gets every request, or nothing listens."""
         self._options = options
         self._gateway = gateway
-        self._pool = pool
         self._events = events
         self._downloads = Downloads(self._download_changed)
         self._host = SlotHost(
@@ -79,8 +90,9 @@ class Fleet:
         self._slots: dict[str, Slot] = {}
         self._remotes: dict[str, ServicePlan] = {}
         """The remote models that the gateway serves. They need no slot, since nothing starts or stops."""
-        self._ports: dict[str, int] = {}
-        """Of the services that have one of their own. It stays theirs through all edits."""
+        self._ports = OwnPorts(options.host, options.port, pool=pool, events=events)
+        self._first: dict[str, FirstModel] = {}
+        """The run's first service, and each that has replaced all others."""
         self._unstarted: asyncio.Queue[Slot | OptionError] = asyncio.Queue()
         self._absent = set(options.left_out)
         """Services that were removed or left out. Requests for them must not get another's weights."""
@@ -108,7 +120,10 @@ class Fleet:
 
     def statuses(self) -> list[ServiceStatus]:
         """A snapshot of each service."""
-        return [slot.status() for slot in self._slots.values()]
+        statuses = {name: slot.status() for name, slot in self._slots.items()}
+        for name, first in self._first.items():
+            statuses[name] = first.with_own_url(statuses[name])
+        return list(statuses.values())
 
     def remotes(self) -> list[RunningRemote]:
         """Return the remote models as the run's file has them."""
@@ -164,28 +179,31 @@ class Fleet:
             return
         wanted = {plan.name: plan for plan in plans if plan.remote is None}
         new = [name for name in wanted if name not in self._slots]
-        # The first service of a run has the shared port, and so has one that replaces all others.
-        self._take_ports(new[1:] if len(new) == len(wanted) else new)
-        self.plans, self._options = plans, options
+        absent = (self._absent | self._slots.keys() | self._remotes.keys()) - wanted.keys()
+        first = new[:1] if len(new) == len(wanted) else []
+        is_alone = _gets_every_request(plans, options, absent)
+        self._ports.open([] if is_alone else list(wanted.values()), first={*self._first, *first})
+        self.plans, self._options, self._absent = plans, options, absent
         with suppress(OptionError):  # the download or the engine reports a cache that can't be written
             hold_weights(plans)  # again, since a service may have ended and released them during the planning
-        self._absent = (self._absent | self._slots.keys() | self._remotes.keys()) - wanted.keys()
         needed = [*plans, *(plan for plan in self._ways_back() if plan.name in wanted)]
         self._downloads.want(plan.weights for plan in needed if plan.weights is not None)
         for slot in self._slots.values():
             if slot.name in wanted:
                 slot.want(wanted[slot.name])
             else:
-                slot.remove()
+                slot.remove(is_left_out=slot.name in options.left_out)
         for name in new:
-            self._slots[name] = Slot(wanted[name], url=self._url_of(name), host=self._host)
+            url = self._gateway.url if name in first else self._ports.url_of(name) or self._gateway.url
+            self._slots[name] = Slot(wanted[name], url=url, host=self._host)
             self._unstarted.put_nowait(self._slots[name])
+        self._first |= {name: FirstModel(name, self._ports) for name in first}
         self._slots = {name: self._slots[name] for name in wanted} | self._slots
         self._publish()
 
     def open(self) -> None:
         """The gateway serves the plans that were applied last."""
-        shared = self._by_name or len(self.plans) > 1 or bool(self.plans[0].aliases)
+        shared = not _gets_every_request(self.plans, self._options, self._absent)
         if shared and not self.url:
             self._events.emit(EventKind.ADDRESS, {"url": self._gateway.url}, service=RUN)
         self.url = self._gateway.url if shared else ""
@@ -197,6 +215,7 @@ class Fleet:
                     *map(note_event, plan.notes),
                 ):
                     self._events.emit(kind, {"text": text}, service=name)
+        self._show_own_address()
         self._show_example()
 
     async def run(self) -> None:
@@ -211,6 +230,7 @@ class Fleet:
         self._stopping = True
         self._downloads.stop()
         for slot in self._slots.values():
+            self._refuse_hopeless(slot.name)  # first, since the slot may know a more exact reason
             slot.interrupt()
 
     async def close(self) -> None:
@@ -223,19 +243,17 @@ class Fleet:
         for slot in self._slots.values():
             slot.service.kill()
 
-    @property
-    def _by_name(self) -> bool:
-        """Whether requests must name their model even while there is only one."""
-        return bool(self._absent or self._options.models_file) or any(plan.remote for plan in self.plans)
-
     async def _run_slot(self, slot: Slot) -> None:
         await slot.run()
         del self._slots[slot.name]
-        if slot.name in self._ports:
-            self._pool.give_back(self._ports.pop(slot.name))
+        self._first.pop(slot.name, None)
         self._slot_changed()
+        await self._take_up()  # until then the gateway has the port, and a model that returns keeps it
+        if slot.name not in self._slots:
+            self._ports.close(slot.name)
 
     def _slot_changed(self) -> None:
+        self._show_own_address()
         self._show_example()
         if self._described.is_set():
             self._described.clear()
@@ -245,22 +263,16 @@ class Fleet:
         await self._described.wait()
         await self._gateway.take_up()
 
-    def _take_ports(self, services: Sequence[str]) -> None:
-        taken: dict[str, int] = {}
-        after = self._options.port
-        try:
-            for name in services:
-                taken[name] = own_port(self._options.host, after=after, pool=self._pool)
-                after = after and taken[name]
-        except PortUnavailable:
-            for port in taken.values():
-                self._pool.give_back(port)
-            raise
-        self._ports |= taken
+    def _show_own_address(self) -> None:
+        for name, first in self._first.items():
+            if self.url and first.url and not first.is_announced and self._slots[name].serves:
+                first.is_announced = True
+                self._events.emit(EventKind.OWN_ADDRESS, {"url": first.url}, service=name)
 
-    def _url_of(self, service: str) -> str:
-        port = self._ports.get(service)
-        return self._gateway.url if port is None else f"http://{display_host(self._options.host)}:{port}/v1"
+    def _refuse_hopeless(self, name: str) -> None:
+        """End the requests that would keep a stopping run waiting in vain."""
+        if (slot := self._slots.get(name)) is not None and not may_still_answer(slot.status()):
+            self._gateway.refuse_held(name, NO_MORE_STARTS)
 
     def _publish(self) -> None:
         """Tell the gateway what it serves, and the user how to ask the first model that can answer."""
@@ -268,7 +280,7 @@ class Fleet:
         self._release_weights()
         # A remote model that replaces a service of its name begins when that service's answers have ended.
         remotes = (Route(plan=plan) for plan in self.plans if plan.remote and plan.name not in self._slots)
-        by_name = self._by_name
+        by_name = _needs_names(self.plans, self._options, self._absent)
         self._keeps = {name: slot.service.keep for name, slot in self._slots.items()}
         routes = (self._route(slot, by_name=by_name) for slot in self._slots.values())
         self._gateway.describe([*routes, *self._left_out_routes(), *remotes])
@@ -309,12 +321,11 @@ class Fleet:
         ]
 
     def _route(self, slot: Slot, *, by_name: bool) -> Route:
-        port = self._ports.get(slot.name)
-        listen = None if port is None else (self._options.host, port)
         return Route(
             plan=slot.plan,
-            listen=listen,
+            listen=self._ports.address_of(slot.name),
             removed=slot.wanted is None,
+            left_out=slot.wanted is None and slot.name in self._options.left_out,
             by_name=by_name,
             supervisor_port=slot.service.supervisor_port,
             keep=slot.service.keep,
@@ -330,6 +341,8 @@ class Fleet:
         if event.kind in {EventKind.REPLICA_STARTING, EventKind.REPLICA_EXITED}:
             # Not at once: the service is in the middle of changing its replicas.
             asyncio.get_running_loop().call_soon(self._check_weights, event.service)
+        if event.kind is EventKind.REPLICA_EXITED and self._stopping:
+            asyncio.get_running_loop().call_soon(self._refuse_hopeless, event.service)
 
     def _check_weights(self, name: str) -> None:
         """Fetch lost weights again. A ready engine has loaded them, and is not stopped for that."""

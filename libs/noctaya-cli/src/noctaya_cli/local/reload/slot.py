@@ -8,6 +8,7 @@ from noctaya_api.messages.variants import VariantTable
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
 
 from noctaya_cli.local.journal.events import EventKind, EventLog, note_event
+from noctaya_cli.local.plan.gateway_plan import LEFT_OUT_MESSAGE
 from noctaya_cli.local.plan.remote import without_fallback
 from noctaya_cli.local.plan.service_plan import DiskCache, ServicePlan
 from noctaya_cli.local.reload.download_log import DownloadLog
@@ -16,6 +17,7 @@ from noctaya_cli.local.reload.rollout import can_serve_together, during_rollout
 from noctaya_cli.local.reload.slot_state import Goal, SlotState, Weights
 from noctaya_cli.local.reload.update import Update
 from noctaya_cli.local.reload.variants import Variants
+from noctaya_cli.local.report.ending import NO_MORE_STARTS
 from noctaya_cli.local.report.status import Phase, ServiceStatus
 from noctaya_cli.local.service import LocalService
 from noctaya_cli.local.weights.downloads import Downloads, Transfer
@@ -142,14 +144,16 @@ class Slot:
         self._state.serve()
         self.follow()
 
-    def remove(self) -> None:
-        """End the service without a successor."""
+    def remove(self, *, is_left_out: bool = False) -> None:
+        """End the service without a successor. One that `is_left_out` is still in the run's files."""
         was_served = self._state.goal is Goal.SERVE
         self._wanted = None
         self._state.remove()
         self.follow()
         if was_served:
-            self.service.withdraw()
+            self.service.withdraw(
+                LEFT_OUT_MESSAGE if is_left_out else f"{self.name} was removed from this run"
+            )
 
     def follow(self) -> None:
         """Act on `wanted`, and on the state of its download and its adapters."""
@@ -252,7 +256,7 @@ class Slot:
         if self.variants.table is not None:
             self._host.changed()
         if self._state.is_ending or self.service.file_watch.awaits_adapters:
-            self._host.refuse_held(self.name, "noctaya run is stopping, and starts no more models")
+            self._host.refuse_held(self.name, NO_MORE_STARTS)
         self.transfer = None
         if self._state.weights is Weights.INTERRUPTED:
             failed = PrewarmStatus(state=PrewarmState.FAILED, reason="Interrupted", message=INTERRUPTED)

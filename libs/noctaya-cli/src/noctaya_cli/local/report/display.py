@@ -15,7 +15,7 @@ from rich.console import Console, ConsoleOptions, Group, RenderableType, RenderR
 from rich.live import Live
 from rich.text import Text
 
-from noctaya_cli.local.journal.events import Event, EventKind
+from noctaya_cli.local.journal.events import RUN, Event, EventKind
 from noctaya_cli.local.journal.timeline import Activation, TimelineRecorder
 from noctaya_cli.local.report.sentences import describe_in_lines, progress_parts
 from noctaya_cli.local.report.status import ServiceStatus, record_of
@@ -50,7 +50,13 @@ PRINTED = {
 }
 """The style of each event that is printed above the picture, where it stays."""
 DRAWN = frozenset(
-    {EventKind.ADDRESS, EventKind.SERVICE_STARTED, EventKind.PHASE, EventKind.DOWNLOAD_PROGRESS}
+    {
+        EventKind.ADDRESS,
+        EventKind.OWN_ADDRESS,
+        EventKind.SERVICE_STARTED,
+        EventKind.PHASE,
+        EventKind.DOWNLOAD_PROGRESS,
+    }
 )
 """Events whose news the picture shows by itself."""
 
@@ -141,6 +147,10 @@ class PlainLines:
             picture = waterfall_of(record, service=event.service, now=datetime.now(UTC), local=True)
             self.line(event.service, " ".join(summary_parts(picture)))
 
+    def show_ending(self, text: str) -> None:
+        """Say that the run is stopping."""
+        self.line(RUN, text)
+
     def line(self, source: str, text: str, *, wall: float | None = None) -> None:
         """Write a line of a service or of a process."""
         moment = time.time() if wall is None else wall
@@ -211,6 +221,10 @@ class LiveView:
                 self._doomed.discard(event.service)
             case EventKind.EDIT_REFUSED | EventKind.RELOADED:
                 self._edit_refused = event.kind is EventKind.EDIT_REFUSED
+
+    def show_ending(self, text: str) -> None:
+        """Say that the run is stopping, in the picture's last line."""
+        self.closing = text
 
     def line(self, source: str, text: str) -> None:
         """Print a line of a process above the picture."""

@@ -19,6 +19,7 @@ SENTENCES = {
     EventKind.SCALER_LOST: "can't see its requests, so it may wake late: {reason}",
     EventKind.ADDRESS: "all models at {url}",
     EventKind.SERVICE_STARTED: "serving {model} at {url}",
+    EventKind.OWN_ADDRESS: "for clients that name no model, it is at {url}",
     EventKind.NOTE: "note: {text}",
     EventKind.WARNING: "warning: {text}",
     EventKind.GATEWAY_EXITED: "the process that takes requests ended ({reason}), and starts again",
