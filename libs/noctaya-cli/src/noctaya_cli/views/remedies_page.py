@@ -85,7 +85,7 @@ ENGINE_ERRORS = """\
 ## An engine's own errors
 
 `noctaya explain SERVICE` shows the error line of the last start that failed, and
-`noctaya logs SERVICE --failed` its log. Both work after the Pod is gone. These causes are recognised:
+`noctaya logs SERVICE --failed` its log. Both work after the Pod is gone. Noctaya knows these causes:
 """
 
 SECTIONS = (
@@ -150,9 +150,10 @@ CLIENTS = (
         "engine does answer that path, remove `spec.model.task`.",
     ),
     (
-        "413 `request_too_large`, 408 `body_timeout`",
-        "Send a smaller body, or check for a slow proxy.",
+        "408 `body_timeout`",
+        "The request's body arrived too slowly. Check the client's connection and any proxy.",
     ),
+    ("413 `request_too_large`", "Send a smaller body."),
     (
         "503 `cold_start`",
         "With `coldStart.mode: reject`, retry. Otherwise the request's path "
@@ -177,8 +178,11 @@ CLIENTS = (
         "Wait for the download. `noctaya explain SERVICE` shows its progress.",
     ),
     ("503 `lookup_unavailable`", "Retry. If the error stays, a replica hangs or fails; read its log."),
-    ("503 `variant_unavailable`", "The message says why the adapter has failed, or is not there yet."),
-    ("426 `use_http`", "Send the request as POST, or add `?model=` if the engine has that WebSocket."),
+    (
+        "503 `variant_unavailable`",
+        "The variant's adapter has failed or is not there yet. `noctaya explain SERVICE` names the cause.",
+    ),
+    ("426 `use_http`", "Send a POST instead. If the engine does have this WebSocket, add `?model=`."),
     (
         "503 `buffer_full`",
         "Raise the gateway's memory limit, add gateways, or lower `spec.endpoint.maxQueue`.",
@@ -209,7 +213,7 @@ def page() -> str:
     answers = [
         "| Response | What to do |",
         "|---|---|",
-        *(f"| {code} | {cause} |" for code, cause in CLIENTS),
+        *(f"| {code} | {cause} |" for code, cause in sorted(CLIENTS)),
     ]
     parts = [INTRODUCTION, "## What clients see\n", "\n".join(answers) + "\n"]
     causes = (f"| `{cause.name}` | {cause.remedy[0].upper()}{cause.remedy[1:]}. |" for cause in CAUSES)
