@@ -10,7 +10,7 @@ from unittest.mock import Mock
 
 import httpx
 import pytest
-from noctaya_api.gateway_services import ListedRemote, ListedService, ServiceList, ServiceState
+from noctaya_api.gateway_services import ListedRemote, ListedService, RequestNote, ServiceList, ServiceState
 from noctaya_cli.local.directory.machine import Machine
 from noctaya_cli.local.facts.ending import Exit
 from noctaya_cli.local.gateway.process import Documents, Gateway, make_gateway
@@ -245,6 +245,24 @@ async def test_a_port_that_is_lost_during_the_start_ends_the_run(tmp_path: Path,
             await started.stop()
             await started.close()
     assert len(fakes.children) == 1
+
+
+async def test_a_note_on_a_remote_models_requests_is_one_warning(tmp_path: Path) -> None:
+    events, seen = EventLog(), list[Event]()
+    events.subscribe(seen.append)
+    hosted = ListedService(
+        namespace="default",
+        name="hosted",
+        state=ServiceState.READY,
+        remote=ListedRemote(url="https://api.example.com/v1"),
+        notes=(RequestNote(reason="MessagesDropped", message="dropped"),),
+    )
+    async with answering(ServiceList(services=(hosted,)).to_json()) as server:
+        asked = gateway(server.port, tmp_path, events)
+        for _ in range(2):
+            await asked.all_stats()
+        await asked.close()
+    assert [(each.service, each.details["text"]) for each in seen] == [("hosted", "dropped")]
 
 
 async def test_a_remote_model_gets_one_warning_each_time_it_begins_to_fail(tmp_path: Path) -> None:

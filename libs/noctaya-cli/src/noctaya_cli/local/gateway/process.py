@@ -216,6 +216,8 @@ class Gateway:
         self._waits_for_keys = machine.gateway_overrides.get(names.ENV_WAIT_FOR_KEYS, "").lower() == "true"
         self._write_failed = False
         self._failing_remotes: set[str] = set()
+        self._remote_notes: set[tuple[str, str]] = set()
+        """The remote models with notes on their requests, each with a note's reason."""
         self._revision = 0
         """Of the documents that are known to be in force."""
         self._asking = asyncio.Lock()
@@ -412,13 +414,17 @@ class Gateway:
         return listing
 
     def _report_remotes(self, listing: Listing) -> None:
-        """Warn of each remote model that has begun to fail."""
+        """Warn of each remote model that has begun to fail, and of each new note on its requests."""
         remotes = {name: each.remote for name, each in listing.services.items() if each.remote}
         failures = {name: remote.failure for name, remote in remotes.items() if remote.failure}
         for name in sorted(failures.keys() - self._failing_remotes):
             text = f"its last request failed: {failures[name]}"
             self._events.emit(EventKind.WARNING, {"text": text}, service=name)
         self._failing_remotes = set(failures)
+        notes = {(name, note.reason): note for name in remotes for note in listing.services[name].notes}
+        for name, reason in sorted(notes.keys() - self._remote_notes):
+            self._events.emit(EventKind.WARNING, {"text": notes[name, reason].message}, service=name)
+        self._remote_notes = set(notes)
 
     def _may_ask_alone(self) -> bool:
         """Count a question for one service, unless one answer about all services would be cheaper by now."""
