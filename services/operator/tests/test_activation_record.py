@@ -150,6 +150,7 @@ def test_an_engine_that_was_stopped_while_loading_names_the_timeout() -> None:
     yielded = follow_activation(loading, seen(), at(20))
     assert yielded is not None
     assert yielded.message == "the start was called off before a replica was ready"
+    assert (yielded.called_off, stopped.called_off) == (True, None)
 
 
 def test_t1_a_backend_that_was_there_before_was_not_activated() -> None:

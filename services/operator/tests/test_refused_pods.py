@@ -98,6 +98,7 @@ async def test_each_pod_is_checked_before_the_first_status(part: str, suffix: st
         await cluster.service(cache={"prewarm": True})
         assert cluster.message("Degraded") == f"the {part}'s Pod would be refused: {LIMIT}"
         written = [each.body for each in cluster.writes() if each.subresource and each.name == "chat"]
+        assert written[-1]["status"]["refusedInDryRun"]
         assert {body["status"]["phase"] for body in written} == {"Degraded"}
 
 

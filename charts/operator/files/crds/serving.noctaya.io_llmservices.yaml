@@ -1053,6 +1053,18 @@ spec:
                 required:
                 - secretRef
                 type: object
+              awaitedDeletion:
+                description: Present while an object has to go before the operator can make it again.
+                properties:
+                  blocks:
+                    description: True if this is why the service is Degraded.
+                    type: boolean
+                  message:
+                    description: Which object it is.
+                    type: string
+                required:
+                - message
+                type: object
               cache:
                 description: Where the weights of a NodeLocalPVC are.
                 properties:
@@ -1213,6 +1225,9 @@ spec:
               lastActivation:
                 description: Timeline of the current or last cold start or wake.
                 properties:
+                  calledOff:
+                    description: True if the start ended without a fault, before a replica was ready.
+                    type: boolean
                   deviceRequested:
                     description: 'With standby: when the replica began to wait for its device.'
                     format: date-time
@@ -1568,6 +1583,9 @@ spec:
                     operator saw them. No time is later than the next one: what was seen late is taken
                     back.'
                   properties:
+                    calledOff:
+                      description: True if the start ended without a fault, before a replica was ready.
+                      type: boolean
                     deviceRequested:
                       description: 'With standby: when the replica began to wait for its device.'
                       format: date-time
@@ -1705,6 +1723,9 @@ spec:
                 maxItems: 4
                 type: array
                 x-kubernetes-list-type: atomic
+              refusedInDryRun:
+                description: True if only the operator's dry run of that Pod has been refused.
+                type: boolean
               refusedPod:
                 description: 'Whose Pod admission refuses, if Degraded says so: engine, download, gateway
                   or scaler.'

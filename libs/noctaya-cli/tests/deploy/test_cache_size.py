@@ -24,7 +24,9 @@ TRAINING = files({"last-checkpoint/model.safetensors": 10 << 30})
 LISTING = checkpoint().model_copy(update={"left_out": TRAINING})
 COPIES = files({"consolidated.safetensors": 44 * GIB, "original/a.pth": 10 * GIB})
 LEFT_OUT = "left out 58.0 GB of further copies of the weights (consolidated.safetensors, original/)"
-MISTRAL = checkpoint(size=44 * GIB).model_copy(update={"left_out": COPIES, "notes": (LEFT_OUT,)})
+MISTRAL = checkpoint(size=44 * GIB).model_copy(
+    update={"left_out": COPIES, "notes": (LEFT_OUT,), "left_out_note": LEFT_OUT}
+)
 
 
 @pytest.mark.parametrize(("folder", "size"), [("", "21Gi"), ("last-checkpoint/", "32Gi")])

@@ -273,6 +273,15 @@ def test_following_names_the_deleted_claim_that_it_waits_for(condition: str, bef
     assert followed(status, status, READY) == [f"waiting: {note}"]
 
 
+def test_following_knows_a_deletion_by_its_field_whatever_the_words_are() -> None:
+    degraded = {"type": "Degraded", "status": "True", "reason": "NameConflict", "message": "the claim goes"}
+    status = {"conditions": [degraded], "awaitedDeletion": {"message": "the claim goes", "blocks": True}}
+    assert followed(*[status] * 30, READY) == ["waiting: the claim goes"]
+    beside = status | {"awaitedDeletion": {"message": "another claim goes"}}
+    with pytest.raises(OptionError, match="NameConflict"):
+        followed(*[beside] * 30, READY)
+
+
 def test_following_says_why_a_download_has_no_node() -> None:
     wait = {"cause": "NodeComing", "message": "Karpenter is adding l4-x", "download": True}
     failed = [{"type": "Degraded", "status": "True", "reason": "StartFailed", "message": "earlier"}]

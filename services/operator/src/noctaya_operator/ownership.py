@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from noctaya_api import names
 from noctaya_api.conditions import StepReason
-from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.kinds import INFERENCE_RUNTIMES, LLM_GATEWAYS, LLM_SERVICES
 from noctaya_operator.kube.objects import (
@@ -30,7 +29,7 @@ from noctaya_operator.kube.objects import (
 )
 from noctaya_operator.kube.resources import PVCS
 from noctaya_operator.object_names import ObjectRef
-from noctaya_operator.plan.error import BeingRecreated, PlanError
+from noctaya_operator.plan.error import BEING_RECREATED, BeingRecreated, PlanError
 
 TRUE: Final = "true"
 _OWNER_LABELS: Final = (

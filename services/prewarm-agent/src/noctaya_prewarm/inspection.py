@@ -44,6 +44,7 @@ def inspect(run: Run, *, source: str, wanted: Wanted, reuse: Reuse = NO_REUSE) -
         files=_listed(choice.listing.files),
         left_out=_listed(choice.left_out),
         notes=choice.notes,
+        left_out_note=choice.left_out_note,
         model_file=choice.model_file,
         projector_file=projectors[0] if len(projectors) == 1 else "",
     )

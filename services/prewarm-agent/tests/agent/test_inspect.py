@@ -56,6 +56,7 @@ def test_every_source_gives_its_files_and_configuration(hub: Hub, served: Served
     assert {file.path for file in listing.files} == files.keys() - {"consolidated.safetensors"}
     assert (listing.chat_template, listing.tokenizer) == ("{{ x }}", {"response_template": {"a": 1}})
     assert [(file.path, file.size) for file in listing.left_out] == [("consolidated.safetensors", 4)]
+    assert listing.left_out_note in listing.notes
     assert (listing.config, listing.params) == (
         {"hidden_size": 64, "time_step_limit": [0, None]},
         {"dim": 64},

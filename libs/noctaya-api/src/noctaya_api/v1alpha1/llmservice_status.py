@@ -195,6 +195,9 @@ class ActivationRecord(KubeModel):
         default=None,
         description="Weights: they are downloaded again. Turn: other services had the accelerators.",
     )
+    called_off: bool | None = Field(
+        default=None, description="True if the start ended without a fault, before a replica was ready."
+    )
 
 
 class PodWait(KubeModel):
@@ -217,6 +220,13 @@ class PodWait(KubeModel):
     free_node: str | None = Field(
         default=None, description="A node that has room for the Pod, but can't reach that cache."
     )
+
+
+class AwaitedDeletion(KubeModel):
+    """An object of the service that is being deleted, and will be recreated."""
+
+    message: str = Field(description="Which object it is.")
+    blocks: bool | None = Field(default=None, description="True if this is why the service is Degraded.")
 
 
 class KeepStatus(KubeModel):
@@ -395,6 +405,12 @@ class LLMServiceStatus(KubeModel):
     refused_pod: str | None = Field(
         default=None,
         description="Whose Pod admission refuses, if Degraded says so: engine, download, gateway or scaler.",
+    )
+    refused_in_dry_run: bool | None = Field(
+        default=None, description="True if only the operator's dry run of that Pod has been refused."
+    )
+    awaited_deletion: AwaitedDeletion | None = Field(
+        default=None, description="Present while an object has to go before the operator can make it again."
     )
     failed_start: FailedStart | None = Field(
         default=None, description="The last start, if it failed; it stays until a replica serves."

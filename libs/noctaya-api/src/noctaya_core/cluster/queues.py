@@ -10,6 +10,8 @@ from typing import Any, Final
 
 from noctaya_api.quantity import parse_quantity
 
+from noctaya_core.complaint import Complaint
+
 VOLCANO: Final = "volcano"
 """The scheduler's name in a Pod."""
 GROUP: Final = "scheduling.volcano.sh"
@@ -44,21 +46,23 @@ def lineage(name: str, queues: Mapping[str, Queue]) -> list[Queue]:
     return list(found.values())
 
 
-def queue_trouble(name: str, queues: Mapping[str, Queue], requests: Mapping[str, str] | None = None) -> str:
-    """Say why a queue would not run a Pod with these requests even if it were empty; empty if it would."""
+def queue_trouble(
+    name: str, queues: Mapping[str, Queue], requests: Mapping[str, str] | None = None
+) -> Complaint | None:
+    """Say why a queue would not run a Pod with these requests even if it were empty; None if it would."""
     queue = queues.get(name)
     if queue is None:
-        return f"the Volcano queue {name} does not exist; create it, or name another queue"
+        return Complaint(f"the Volcano queue {name} does not exist", "create it, or name another queue")
     if queue.is_closed:
-        return f"the Volcano queue {name} is closed; open it, or name another queue"
+        return Complaint(f"the Volcano queue {name} is closed", "open it, or name another queue")
     for resource, quantity in sorted((requests or {}).items()):
         limit = queue.capability.get(resource)
         if limit is not None and parse_quantity(quantity) > parse_quantity(limit):
-            return (
-                f"the Volcano queue {name} allows {limit} of {resource}, and the Pod needs {quantity}; "
-                "raise its capability, or name another queue"
+            return Complaint(
+                f"the Volcano queue {name} allows {limit} of {resource}, and the Pod needs {quantity}",
+                "raise its capability, or name another queue",
             )
-    return ""
+    return None
 
 
 def _queue_of(obj: Mapping[str, Any]) -> Queue:

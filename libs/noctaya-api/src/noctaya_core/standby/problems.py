@@ -13,6 +13,7 @@ from noctaya_api.structural import Path, format_path
 from noctaya_api.v1alpha1 import InferenceRuntime, LLMService
 from noctaya_api.v1alpha1.vendor import Vendor
 
+from noctaya_core.complaint import Complaint
 from noctaya_core.engine._command_line import container_commands, runs_script
 from noctaya_core.engine._shell import UNKNOWN
 from noctaya_core.engine.families import FAMILIES
@@ -30,6 +31,7 @@ PROGRAM_VOLUME: Final = "standby"
 LOCKS_VOLUME: Final = "standby-locks"
 """Also the name of the init container that prepares it."""
 _STANDBY: Final = "spec.scaling.standby"
+_WITHOUT_STANDBY: Final = "remove scaling.standby"
 _SANDBOX: Final = re.compile(r"kata|gvisor|runsc")
 _REACHES_LOOPBACK: Final = frozenset({"", "0.0.0.0", "::", "127.0.0.1", "localhost"})  # noqa: S104
 
@@ -67,18 +69,26 @@ def standby_problems(service: LLMService, runtime: InferenceRuntime, *, local: b
     return problems
 
 
-def pod_security_problem(
-    namespace: str, labels: Mapping[str, str], *, remedy: str = "remove scaling.standby"
-) -> Problem | None:
-    """The problem of a namespace whose Pod Security level forbids the volume of the locks."""
+def pod_security_complaint(
+    namespace: str, labels: Mapping[str, str], *, remedy: str = _WITHOUT_STANDBY
+) -> Complaint | None:
+    """Say that a namespace's Pod Security level forbids the volume of the locks. Standby is the subject."""
     level = labels.get(ENFORCE_LABEL, "privileged")
     if level == "privileged":
         return None
-    return Problem(
-        _STANDBY,
+    return Complaint(
         f"needs a directory of the node for its locks, which the Pod Security level {level} of the namespace "
-        f"{namespace} forbids; label the namespace {ENFORCE_LABEL}=privileged, or {remedy}",
+        f"{namespace} forbids",
+        f"label the namespace {ENFORCE_LABEL}=privileged, or {remedy}",
     )
+
+
+def pod_security_problem(
+    namespace: str, labels: Mapping[str, str], *, remedy: str = _WITHOUT_STANDBY
+) -> Problem | None:
+    """Return the `pod_security_complaint` as a problem of the field for standby."""
+    complaint = pod_security_complaint(namespace, labels, remedy=remedy)
+    return None if complaint is None else Problem(_STANDBY, str(complaint))
 
 
 def entrypoint(

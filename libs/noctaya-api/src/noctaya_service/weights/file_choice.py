@@ -8,8 +8,6 @@ from typing import Final
 
 from noctaya_api import gguf_names as names
 
-FURTHER_COPIES: Final = "further copies of the weights"
-"""These words mark a listing's note on what was left out."""
 _DEFAULTS: Final = ("Q4_K_M", "Q4_K", "Q4_K_S", "Q4_0", "MXFP4", "Q5_K_M", "Q6_K", "Q8_0")
 """Quantisations in the order of preference; llama.cpp and Ollama begin with the same one."""
 _PROJECTOR_DEFAULTS: Final = ("F16", "BF16", "Q8_0", "F32")

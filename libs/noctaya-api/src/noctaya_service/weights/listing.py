@@ -34,6 +34,8 @@ class ModelListing(_Document):
     """The weights among `files` that the checkpoint's index passes over."""
     notes: tuple[str, ...] = ()
     """Sentences for the user: what was left out unasked, and patterns that match nothing."""
+    left_out_note: str = ""
+    """The one of `notes` that says what was left out unasked; empty for none."""
     config: dict[str, Any] | None = None
     """The source's `config.json`."""
     stored_type: str = ""

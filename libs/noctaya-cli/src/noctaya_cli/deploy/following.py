@@ -18,7 +18,6 @@ from noctaya_api.v1alpha1.llmservice_delivery import CacheStrategy
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
 from noctaya_api.v1alpha1.llmservice_update import UpdateState
 from noctaya_api.v1alpha1.task import Task
-from noctaya_core.cluster.deletion import BEING_RECREATED
 from noctaya_core.cluster.quotas import is_quota_full
 
 from noctaya_cli.cluster.access import WRITE_ATTEMPTS, Cluster, core_path, service_path
@@ -35,7 +34,7 @@ from noctaya_cli.views.objects import Object
 from noctaya_cli.views.problems import Problem
 from noctaya_cli.views.remedies import REMEDIES, remedy
 from noctaya_cli.views.service_advice import advice_for
-from noctaya_cli.views.service_view import FORESEEN, ServiceView, view_of
+from noctaya_cli.views.service_view import ServiceView, view_of
 from noctaya_cli.views.waterfall import age
 
 POLL_SECONDS: Final = 1.0
@@ -50,7 +49,8 @@ NODE_GRACE: Final = 120.0
 DELETION_GRACE: Final = 900.0
 """Seconds for which a deleted object may stay in the way, as a claim does while its engine drains."""
 LOCAL_PORT: Final = 8080
-_REFUSAL: Final = re.compile(f"{FORESEEN}|denied (the )?request")
+_REFUSAL: Final = re.compile("denied (the )?request")
+"""The API server's words for the answer of a webhook or a policy."""
 _DENIALS: Final = frozenset({ObservationReason.POD_SECURITY_DENIED, ObservationReason.ADMISSION_DENIED})
 _IN_USE: Final = frozenset({WaitCause.ACCELERATORS_IN_USE, WaitCause.QUEUE_IN_USE})
 """Unlike `Outlook.OCCUPIED`, without a broken device plugin, which needs a person."""
@@ -105,7 +105,7 @@ def follow(
             problem = None  # it is of an earlier spec, which this one may mend
         else:
             seen_at = clock()
-        awaits_deletion = problem and BEING_RECREATED in problem.message and clock() - begun < DELETION_GRACE
+        awaits_deletion = view.awaited_deletion.get("blocks") and clock() - begun < DELETION_GRACE
         passes = view.awaits_node or awaits_deletion or view.forecast
         if problem is None or passes or not view.degraded:
             healthy_at = clock()
@@ -143,7 +143,7 @@ def _is_refused(view: ServiceView) -> bool:
     problem = view.degraded
     if problem is None or is_quota_full(problem.message):
         return False
-    return problem.reason in _DENIALS or bool(_REFUSAL.search(problem.message))
+    return view.is_refused_in_dry_run or problem.reason in _DENIALS or bool(_REFUSAL.search(problem.message))
 
 
 def _is_download_stuck(view: ServiceView) -> bool:
@@ -279,7 +279,7 @@ def _progress(service: Object) -> str:
     prewarm, problem = view.prewarm, view.problem
     if _awaits_operator(view):
         return "waiting for the operator"
-    if wait := view.node_text or _deletion_text(service):
+    if wait := view.node_text or _deletion_text(view):
         return wait
     if problem and problem.condition == ConditionType.DEGRADED:
         return f"{problem.reason}: {problem.message}"
@@ -306,11 +306,10 @@ def _first_progress(service: Object, prewarm: Mapping[str, object]) -> str:
     return _download_text(prewarm) or ": ".join(filter(None, waiting))
 
 
-def _deletion_text(service: Object) -> str:
+def _deletion_text(view: ServiceView) -> str:
     """Say which deleted object the operator waits for; empty if there is none."""
-    conditions = value_at(service, "status.conditions", list[Object]())
-    notes = (note for each in conditions for note in str(each.get("message")).split("; "))
-    return next((f"waiting: {note}" for note in notes if BEING_RECREATED in note), "")
+    message = view.awaited_deletion.get("message")
+    return f"waiting: {message}" if message else ""
 
 
 def _download_text(prewarm: Mapping[str, object]) -> str:

@@ -4,6 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from noctaya_core.complaint import Complaint
+
 from noctaya_cli.cluster.access import Reader
 from noctaya_cli.cluster.queues import list_queues
 from noctaya_cli.doctor.device_checks import read_runtimes, with_runtimes
@@ -22,15 +24,14 @@ def check_queues(cluster: Reader, services: Sequence[Object]) -> Iterator[Findin
         (service, runtime) for service, runtime in with_runtimes(services, runtimes) if queue_of(runtime)
     ]
     queues = list_queues(cluster) if queued else {}
-    users = defaultdict[tuple[str, str], list[str]](list)
+    users = defaultdict[tuple[str, Complaint | None], list[str]](list)
     for service, runtime in queued:
         trouble = queue_problem(service, runtime, queues)
         users[queue_of(runtime), trouble].append(f"{service.namespace}/{service.name}")
-    for (name, trouble), names in sorted(users.items()):
-        who = listed(names, most=1)
-        if text := trouble or parent_warning(name, queues):
-            cause, _, remedy = text.partition("; ")
+    for name, trouble in sorted(users, key=lambda each: (each[0], str(each[1] or ""))):
+        who = listed(users[name, trouble], most=1)
+        if complaint := trouble or parent_warning(name, queues):
             finding = problem if trouble else warning
-            yield finding(AREA, f"{who}: {cause}", remedy=f"{remedy[:1].upper()}{remedy[1:]}.")
+            yield finding(AREA, f"{who}: {complaint.cause}", remedy=complaint.remedy_sentence)
         else:
             yield good(AREA, f"{who}: the Volcano queue {name} is open and large enough")

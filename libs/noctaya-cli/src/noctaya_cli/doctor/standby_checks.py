@@ -12,7 +12,7 @@ from noctaya_api.keep import KeepError, keep_of
 from noctaya_api.v1alpha1.llmservice_status import StandbyState
 from noctaya_core.pod_template.merge import container_of
 from noctaya_core.pod_template.shape import REQUIRED
-from noctaya_core.standby.plan import pod_security_problem
+from noctaya_core.standby.problems import pod_security_complaint
 
 from noctaya_cli.cluster.access import Reader, core_path
 from noctaya_cli.cluster.objects import path_of, read_engines
@@ -46,9 +46,8 @@ def check_standby(cluster: Reader, services: list[Object], *, now: datetime) -> 
 def _namespaces(cluster: Reader, views: Sequence[ServiceView]) -> Iterator[Finding]:
     for namespace in sorted({view.namespace for view in views}):
         labels = field(cluster.get(f"{core_path('namespaces')}/{namespace}"), "metadata", "labels")
-        if found := pod_security_problem(namespace, labels):
-            cause, _, remedy = found.message.partition("; ")
-            yield problem(AREA, f"standby {cause}", remedy=f"{remedy[:1].upper()}{remedy[1:]}.")
+        if found := pod_security_complaint(namespace, labels):
+            yield problem(AREA, f"standby {found.cause}", remedy=found.remedy_sentence)
 
 
 def _engines(cluster: Reader, views: Sequence[ServiceView]) -> Iterator[Finding]:

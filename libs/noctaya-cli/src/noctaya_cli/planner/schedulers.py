@@ -43,7 +43,7 @@ def check_scheduler(
     name = queue_of(runtime)
     if not name:
         if spec.scheduler == VOLCANO and target.queues == {}:
-            raise OptionError(NO_VOLCANO)
+            raise OptionError(str(NO_VOLCANO))
         if spec.scheduler:
             yield Note(Level.CHOICE, "scheduler", spec.scheduler)
         if spec.scheduler not in {"", _DEFAULT, VOLCANO}:
@@ -58,7 +58,7 @@ def check_scheduler(
         yield note("unchecked", f"the queue {name} was not checked, since the cluster's queues can't be read")
         return
     if asked_scheduler(spec) and (problem := queue_problem(service, runtime, target.queues)):
-        raise OptionError(problem)
+        raise OptionError(str(problem))
     yield from _queue_warnings(service, runtime, target.queues)
 
 
@@ -73,8 +73,8 @@ def stored_queue_warnings(service: Object, runtime: InferenceRuntime, target: Ta
 def _queue_warnings(
     service: LLMService, runtime: InferenceRuntime, queues: Mapping[str, Queue]
 ) -> Iterator[Note]:
-    if text := queue_problem(service, runtime, queues) or parent_warning(queue_of(runtime), queues):
-        yield warning("queue-trouble", text)
+    if complaint := queue_problem(service, runtime, queues) or parent_warning(queue_of(runtime), queues):
+        yield warning("queue-trouble", str(complaint))
 
 
 def _sharing_warnings(runtime: InferenceRuntime) -> Iterator[Note]:

@@ -27,7 +27,6 @@ from noctaya_api.v1alpha1.llmservice_status import (
     StopState,
     TurnState,
 )
-from noctaya_core.turns.messages import CALLED_OFF
 from pydantic import ValidationError
 
 from noctaya_cli.fit.size import Size
@@ -42,6 +41,7 @@ from noctaya_cli.text.status_text import (
 from noctaya_cli.views.demand import GatewayNumbers, LastRequest
 from noctaya_cli.views.memory import Holder
 from noctaya_cli.views.objects import field, integer_of, key_of
+from noctaya_cli.views.older_words import with_newer_fields
 from noctaya_cli.views.origin import Origin, origin_of
 from noctaya_cli.views.problems import (
     ENGINE_FAILED,
@@ -63,8 +63,6 @@ from noctaya_cli.views.variants import (
 )
 from noctaya_cli.views.waterfall import age
 
-FORESEEN: Final = "Pod would be refused"
-"""The operator's words for a refusal that only its dry run has met."""
 _HOLD_UP_A_START: Final = frozenset(
     {ObservationReason.SCHEDULING_DELAYED, CommandReason.KEDA_NOT_LISTENING, Reason.KEDA_OPERATOR_DOWN}
 )
@@ -137,6 +135,10 @@ class ServiceView:
     """Why no replica starts, where neither a turn nor a problem says so."""
     pod_wait: Mapping[str, Any]
     """`status.podWait`; empty while each Pod has a node."""
+    is_refused_in_dry_run: bool
+    """Whether its condition Degraded is for a refusal that only the operator's dry run has met."""
+    awaited_deletion: Mapping[str, Any]
+    """`status.awaitedDeletion`; empty while no object has to go first."""
     remote: Mapping[str, Any]
     """The `url` of a remote model, and its name there as `model`; empty for any other model."""
     fallback: str
@@ -237,8 +239,7 @@ class ServiceView:
     @property
     def forecast(self) -> Problem | None:
         """The refusal of a dry run, in spite of which the service may well work."""
-        problem = self._degraded
-        return problem if problem and FORESEEN in problem.message and self.phase != Phase.DEGRADED else None
+        return self._degraded if self.is_refused_in_dry_run and self.phase != Phase.DEGRADED else None
 
     @property
     def _degraded(self) -> Problem | None:
@@ -355,7 +356,7 @@ class ServiceView:
 def view_of(service: Mapping[str, Any]) -> ServiceView:
     """The view of a raw LLMService."""
     metadata, spec = field(service, "metadata"), field(service, "spec")
-    status, endpoint = field(service, "status"), field(spec, "endpoint")
+    status, endpoint = with_newer_fields(field(service, "status")), field(spec, "endpoint")
     source = field(spec, "model", "source")
     generation, going = metadata.get("generation"), bool(metadata.get("deletionTimestamp"))
     messages = {str(each.get("reason")): str(each.get("message") or "") for each in conditions_in(status)}
@@ -387,6 +388,8 @@ def view_of(service: Mapping[str, Any]) -> ServiceView:
         # What its conditions say while its objects go one after the other is true and no trouble.
         problems=() if going else all_problems(status),
         pod_wait=field(status, "podWait"),
+        is_refused_in_dry_run=bool(status.get("refusedInDryRun")),
+        awaited_deletion=field(status, "awaitedDeletion"),
         remote=field(spec, "remote"),
         fallback="" if FallbackReason.IGNORED in messages else str(endpoint.get("fallback") or ""),
         prewarm=field(status, "prewarm"),
@@ -411,7 +414,7 @@ def _duration_text(record: ActivationRecord | None, now: datetime) -> str:
         return f"{(datetime.fromisoformat(record.ready) - begun).total_seconds():.1f}s"
     if record.outcome is ActivationOutcome.IN_PROGRESS:
         return f"{(now - begun).total_seconds():.1f}s so far"
-    return "called off" if record.message == CALLED_OFF else "failed"
+    return "called off" if record.called_off else "failed"
 
 
 def _former(status: Mapping[str, Any]) -> tuple[ActivationRecord, ...]:

@@ -11,7 +11,6 @@ from typing import Final
 
 from noctaya_api.v1alpha1.llmservice_status import ActivationOutcome, ActivationRecord
 from noctaya_core.activation_timeline import PHASES, spans
-from noctaya_core.turns.messages import CALLED_OFF
 
 from noctaya_cli.text.terminal import xml_text
 
@@ -195,7 +194,7 @@ def waterfall_of(record: ActivationRecord, *, service: str, now: datetime, local
         activation_id=record.id or "",
         note=record.message or "",
         failed=record.outcome is ActivationOutcome.FAILED,
-        called_off=record.message == CALLED_OFF,
+        called_off=bool(record.called_off),
         coarse=any(time is not None and "." not in time for time in (record.started, record.ready)),
         remarks=tuple(_standby_remarks(record)),
     )
@@ -365,7 +364,7 @@ def _headline(record: ActivationRecord, *, total: float) -> str:
         case ActivationOutcome.SUCCEEDED:
             return f"{kind} of {total:.2f} s"
         case ActivationOutcome.FAILED:
-            return f"{kind} that {'was called off' if record.message == CALLED_OFF else 'failed'}"
+            return f"{kind} that {'was called off' if record.called_off else 'failed'}"
     return f"{kind} going on for {total:.2f} s"
 
 

@@ -10,7 +10,7 @@ from typing import Any, Self
 
 from noctaya_api.gguf_names import gguf_models, is_gguf, is_projector
 from noctaya_api.model_source import FileFilter, ModelSource
-from noctaya_service.weights.file_choice import FURTHER_COPIES, kept_files, with_kept
+from noctaya_service.weights.file_choice import kept_files, with_kept
 from noctaya_service.weights.gguf_header import MAX_TEMPLATE_BYTES
 from noctaya_service.weights.listing import ListedFile, ModelListing
 
@@ -80,7 +80,7 @@ class Contents:
         chosen = with_kept(usual, kept_files(paths, patterns, keeps_gguf="--keep-gguf" in download_args))
         if chosen == usual:
             return self
-        notes = [text for text in listing.notes if FURTHER_COPIES not in text]
+        notes = [text for text in listing.notes if text != listing.left_out_note]
         notes.append(f"the download also takes {listed(sorted(chosen - usual))}, which the engine may load")
         changes = {
             "files": tuple(file for file in offered if file.path in chosen),

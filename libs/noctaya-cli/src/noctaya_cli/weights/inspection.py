@@ -6,7 +6,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Any, Final
 
 from noctaya_service.weights.listing import ModelListing
 from pydantic import ValidationError
@@ -69,13 +69,25 @@ def _run(command: Sequence[str], variables: Mapping[str, str]) -> subprocess.Com
 
 def agent_failure(log: str, *, code: int) -> ModelUnavailable:
     """The failure in the log of an agent that exited with `code`."""
-    lines = [line for line in log.split("\n") if line.strip()]
-    for line in reversed(lines):
+    if conclusion := _conclusion(log):
+        return ModelUnavailable(str(conclusion["reason"]), str(conclusion["msg"]))
+    last_line = log.strip().rpartition("\n")[2].strip()
+    said = f": {last_line[:500]}" if last_line else ""
+    return ModelUnavailable("Failed", f"the prewarm agent exited with code {code}{said}")
+
+
+def agent_notes(log: str) -> list[str]:
+    """List what the user should know besides, from the log of an agent that has ended well."""
+    return list(_conclusion(log).get("notes", ()))
+
+
+def _conclusion(log: str) -> dict[str, Any]:
+    """Find the record with which the agent has ended; empty if it has logged none."""
+    for line in reversed(log.split("\n")):
         try:
             record = json.loads(line)
         except ValueError:
             continue
         if isinstance(record, dict) and "reason" in record and "msg" in record:
-            return ModelUnavailable(str(record["reason"]), str(record["msg"]))
-    last = f": {lines[-1].strip()[:500]}" if lines else ""
-    return ModelUnavailable("Failed", f"the prewarm agent exited with code {code}{last}")
+            return record
+    return {}

@@ -11,7 +11,6 @@ import re
 
 from noctaya_api import names
 from noctaya_api.quantity import parse_quantity
-from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.intent.common_metadata import metadata_changes
 from noctaya_operator.kube.objects import Object, annotations_of, deleting
@@ -19,7 +18,7 @@ from noctaya_operator.kube.resources import JOBS, PVCS, SECRETS
 from noctaya_operator.ownership import check_ownership, control_patch, merge_patch
 from noctaya_operator.plan.cache import claim_conflicts, size_of
 from noctaya_operator.plan.download import JobState, job_state
-from noctaya_operator.plan.error import BeingRecreated, PlanError
+from noctaya_operator.plan.error import BEING_RECREATED, BeingRecreated, PlanError
 from noctaya_operator.plan.hashes import DATA_PREFIX
 from noctaya_operator.plan.prewarm import Way, mentions
 from noctaya_operator.plan.service import ServicePlan

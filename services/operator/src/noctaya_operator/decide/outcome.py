@@ -62,6 +62,8 @@ class Outcome:
     """Seconds until a failed download is tried again."""
     copies: CopyStep = field(default_factory=CopyStep)
     notes: Sequence[str] = ()
+    awaited_deletion: str = ""
+    """The one of the notes that names an object which is being deleted; empty for none."""
     failed_start: FailedStart | None = None
     activations: Sequence[ActivationRecord] = ()
     """Cold starts and wakes, newest first."""
@@ -130,6 +132,7 @@ def outcome_of(
         retry_after=weights.retry_after,
         copies=copies,
         notes=list(filter(None, notes)),
+        awaited_deletion=next((each.note for each in weights.replaced if each.is_going), ""),
         failed_start=failed,
         activations=_activations(facts, judgment, orders, found, job, has_failed=bool(in_force(failed))),
     )

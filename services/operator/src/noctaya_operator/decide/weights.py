@@ -17,7 +17,6 @@ from noctaya_api import names
 from noctaya_api.conditions import ObservationReason, StepReason
 from noctaya_api.v1alpha1.llmservice_repair import RepairStatus
 from noctaya_api.v1alpha1.llmservice_status import PrewarmState
-from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.cluster.drift import pod_hash, pulls_hash, stored_pod_hash, template_sources
 from noctaya_operator.cluster.symptoms import BackendState, pod_symptom
@@ -50,6 +49,7 @@ from noctaya_operator.plan.download import (
     was_evicted,
     was_refused,
 )
+from noctaya_operator.plan.error import BEING_RECREATED
 from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.plan.prewarm import Prewarm, Way, has_download, mentions, only_resolves
 from noctaya_operator.plan.service import ServicePlan
@@ -125,6 +125,8 @@ class Replacement:
     """Whether it can't be deleted now: it is going already, or something still uses it."""
     note: str = ""
     """A note for the status while it waits; may be empty."""
+    is_going: bool = False
+    """Whether its note says that it is being deleted."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -273,7 +275,7 @@ def _claim_replaced(plan: ServicePlan, facts: Facts) -> Iterator[Replacement]:
     if facts.backend.claim is None or plan.cache is None or plan.cache.access_mode is None:
         return
     if deleting(facts.backend.claim) and (plan.consent.new_claim or cache.replace or cache.replace_stranded):
-        yield Replacement(ref=ref, waits=True, note=f"{ref} {BEING_RECREATED}")
+        yield Replacement(ref=ref, waits=True, note=f"{ref} {BEING_RECREATED}", is_going=True)
         return
     if facts.cache.stranded and cache.replace_stranded:
         yield Replacement(ref=ref, waits=False)

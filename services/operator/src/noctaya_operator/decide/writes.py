@@ -8,7 +8,6 @@ from enum import StrEnum
 from typing import Final
 
 from noctaya_api.conditions import StepReason
-from noctaya_core.cluster.deletion import BEING_RECREATED
 
 from noctaya_operator.cluster.drift import drifted, pod_hash, stored_pod_hash, template_sources
 from noctaya_operator.decide.create_once import adoption_patch
@@ -20,7 +19,7 @@ from noctaya_operator.kube.pods import active, template_of
 from noctaya_operator.kube.resources import CLAIM_TEMPLATES, JOBS, PODS
 from noctaya_operator.object_names import ObjectRef
 from noctaya_operator.ownership import is_orphan_of
-from noctaya_operator.plan.error import BeingRecreated
+from noctaya_operator.plan.error import BEING_RECREATED, BeingRecreated
 from noctaya_operator.plan.frontend import Obsolete
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.render import Rendered, WriteMode

@@ -130,8 +130,10 @@ def _at_zero(record: ActivationRecord, facts: ActivationFacts, now: datetime) ->
     if outcome is ActivationOutcome.IN_PROGRESS:
         outcome = ActivationOutcome.FAILED
         if record.started is not None and record.message is None:
-            message = STOPPED_WHILE_LOADING if facts.has_failed else CALLED_OFF
-            record = record.model_copy(update={"message": message})
+            called_off = {"message": CALLED_OFF, "called_off": True}
+            record = record.model_copy(
+                update={"message": STOPPED_WHILE_LOADING} if facts.has_failed else called_off
+            )
     return record.model_copy(update={"ended": timestamp(now), "outcome": outcome})
 
 

@@ -43,6 +43,8 @@ class PodRefusal:
     """Whose Pod it is: the engine's, the download's, the gateway's or the scaler's."""
     reason: ObservationReason
     message: str
+    is_real: bool
+    """Whether a real Pod was refused, and not only a dry run."""
     blocks: bool
     """Whether no such Pod runs, and surely none can be created."""
     fails_requests: bool
@@ -124,7 +126,8 @@ def queue_refusal(facts: Facts, template: Object, queues: Mapping[str, Queue]) -
     return PodRefusal(
         part=ENGINE,
         reason=ObservationReason.QUEUE_REFUSED,
-        message=refusal_message(ENGINE, trouble, is_real=is_real),
+        message=refusal_message(ENGINE, str(trouble), is_real=is_real),
+        is_real=is_real,
         blocks=not is_running,
         fails_requests=is_real and not is_running,
     )

@@ -186,6 +186,7 @@ def pod_refusal(part: str, forecast: Forecast, workload: Workload) -> PodRefusal
         part=part,
         reason=reason,
         message=message,
+        is_real=bool(failure),
         blocks=not has_pods and (is_certain or bool(failure)),
         fails_requests=not has_pods and bool(failure) and is_awaited,
     )

@@ -13,6 +13,9 @@ from noctaya_operator.object_names import ObjectRef
 MAX_PROBLEMS: Final = 5
 """Problems reported at once; the first few are enough to see what to do."""
 
+BEING_RECREATED: Final = "is being deleted and will be recreated"
+"""Follows an object's name in a status. `deploy` of releases up to 0.12 waits longer when it reads this."""
+
 
 class PlanError(Exception):
     """A service can't be turned into objects; nothing is written for it.

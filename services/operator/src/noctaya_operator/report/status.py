@@ -24,6 +24,7 @@ from noctaya_api.keep import time_text
 from noctaya_api.model_source import Scheme
 from noctaya_api.v1alpha1.base import Condition
 from noctaya_api.v1alpha1.llmservice_status import (
+    AwaitedDeletion,
     KeepStatus,
     LLMServiceStatus,
     ModelStatus,
@@ -50,7 +51,7 @@ from noctaya_operator.judge.protection import protection, rotation_begins, unrea
 from noctaya_operator.judge.standby import describe, ready_phase, reason_of, waits_for_device
 from noctaya_operator.kube.objects import Object, deleting, generation_of
 from noctaya_operator.plan.download import JobState
-from noctaya_operator.plan.error import KedaAbsent, PlanError, StepFailed
+from noctaya_operator.plan.error import BeingRecreated, KedaAbsent, PlanError, StepFailed
 from noctaya_operator.plan.frontend import FrontendPlan
 from noctaya_operator.plan.service import ServicePlan
 from noctaya_operator.report.copies import cache_status
@@ -80,7 +81,7 @@ class _Trouble(NamedTuple):
     degraded: Verdict
     ready: Verdict | None = None
     """The condition Ready, if the phase doesn't show this trouble."""
-    refused_pod: str | None = None
+    refusal: PodRefusal | None = None
     stops: bool = False
     """Whether it makes any phase Degraded."""
 
@@ -96,7 +97,7 @@ def _troubles(facts: Facts, outcome: Outcome, phase: Phase) -> Iterator[_Trouble
         stops = refusal.blocks and not outcome.backend.ready
         degraded = Verdict(True, refusal.reason, refusal.message)
         ready = degraded._replace(holds=False) if stops else None
-        yield _Trouble(degraded, ready=ready, refused_pod=refusal.part, stops=stops)
+        yield _Trouble(degraded, ready=ready, refusal=refusal, stops=stops)
 
     if outcome.finding.hard:
         # A Pod, its Deployment, its node or the gateways show a failure.
@@ -143,13 +144,17 @@ def succeeded(facts: Facts, outcome: Outcome) -> LLMServiceStatus:
     if failed is not None and failed.superseded and failed != before.failed_start:
         # A change of the runtime leaves the service's generation, and gets its minute all the same.
         conditions = with_stalled(service, conditions, None, facts.now)
+    refusal = troubles[0].refusal if troubles else None
+    deletion = outcome.awaited_deletion if _shows_notes(outcome) else ""
     status = LLMServiceStatus(
         observed_generation=generation_of(service),
         phase=phase,
         resolved_runtime=facts.plan.runtime.name,
         endpoint_url=names.endpoint_url(facts.names.service, facts.names.namespace),
         conditions=set_conditions(service, conditions, verdicts, facts.now),
-        refused_pod=troubles[0].refused_pod if troubles else None,
+        refused_pod=refusal.part if refusal else None,
+        refused_in_dry_run=True if refusal and not refusal.is_real else None,
+        awaited_deletion=AwaitedDeletion(message=deletion) if deletion else None,
         failed_start=failed,
         repair=shown_repair(facts, outcome.orders.repair),
         model=_model(before, facts.plan, outcome),
@@ -161,10 +166,15 @@ def succeeded(facts: Facts, outcome: Outcome) -> LLMServiceStatus:
     return _with_frontend(status, facts, outcome)
 
 
+def _shows_notes(outcome: Outcome) -> bool:
+    """Tell whether the status has the remarks on the spec. After an error they would read as its cause."""
+    return bool(outcome.autoscaling.holds) or outcome.scaled_object is None
+
+
 def _with_notes(outcome: Outcome) -> Verdict:
-    """Add the remarks on the spec to AutoscalingReady. After an error they would read as its cause."""
+    """Add the remarks on the spec to AutoscalingReady."""
     verdict = outcome.autoscaling
-    if not verdict.holds and outcome.scaled_object is not None:
+    if not _shows_notes(outcome):
         return verdict
     return verdict._replace(message="; ".join((verdict.message, *outcome.notes)))
 
@@ -174,6 +184,8 @@ def refused(facts: FrontendFacts, outcome: Outcome, error: PlanError | StepFaile
     message = "; ".join((str(error), *_beside_the_refusal(facts, outcome)))
     verdicts = _failure(error.reason, message)
     fields: Object = {"observed_generation": generation_of(facts.service)}
+    if isinstance(error, BeingRecreated):
+        fields |= {"awaited_deletion": AwaitedDeletion(message=str(error), blocks=True)}
     if isinstance(error, KedaAbsent) and error.ready:
         verdicts[ConditionType.READY] = _available(error.ready)
         url = names.endpoint_url(facts.names.service, facts.names.namespace)
@@ -279,7 +291,8 @@ def _amended(
     """The stored status, Degraded unless `fields` has another phase."""
     before = stored_status(LLMServiceStatus, service)
     conditions = set_conditions(service, before.conditions, verdicts, now)
-    changes = {"phase": Phase.DEGRADED, "conditions": conditions, "refused_pod": None}
+    former_causes = dict.fromkeys(("refused_pod", "refused_in_dry_run", "awaited_deletion"))
+    changes = {"phase": Phase.DEGRADED, "conditions": conditions, **former_causes}
     return before.model_copy(update=changes | fields)
 
 

@@ -35,7 +35,7 @@ def with_update(
     # If the last good revision fails too, that is the more urgent news.
     if failure_of(status) is None or update.state is UpdateState.FAILED:
         verdicts = {ConditionType.DEGRADED: verdict, **verdicts}
-        status = status.model_copy(update={"refused_pod": None})
+        status = status.model_copy(update={"refused_pod": None, "refused_in_dry_run": None})
     stored = [each for each in stored_status(LLMServiceStatus, service).conditions if each.type in verdicts]
     conditions = (*status.conditions, *set_conditions(service, stored, verdicts, now))
     return status.model_copy(update={"conditions": list({each.type: each for each in conditions}.values())})

@@ -111,7 +111,7 @@ class QueuePools:
         name = self._queue_of(pod)
         group = self.groups.get(_group_key(pod))
         if name and self.queues and (trouble := queue_trouble(name, self.queues)):
-            return replace(request, obstacle=Shortage(trouble, WaitCause.RESOURCE_QUOTA))
+            return replace(request, obstacle=Shortage(str(trouble), WaitCause.RESOURCE_QUOTA))
         if FOREIGN in pod["spec"] and (group is None or group.is_gang):
             return replace(request, obstacle=Shortage("it may be waiting for the other Pods of its PodGroup"))
         needs = self._needs(pod)

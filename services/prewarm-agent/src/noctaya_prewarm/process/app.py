@@ -57,9 +57,11 @@ def _conclude(run: Run, error: PrewarmError | None) -> None:
     content = describe(run, error)
     write_termination(run.settings.termination_log, content)
     level = logging.INFO if error is None else logging.ERROR
-    logger.log(
-        level, str(content["message"]), extra={key: content[key] for key in content if key != "message"}
-    )
+    fields = {key: content[key] for key in content if key != "message"}
+    if run.notes and error is None:
+        # `noctaya run` shows them. A termination message has no room to repeat them.
+        fields["notes"] = list(run.notes)
+    logger.log(level, str(content["message"]), extra=fields)
 
 
 def _sleep_until_stopped() -> NoReturn:

@@ -7,7 +7,7 @@ from typing import Final
 
 from noctaya_api.gguf_names import is_model
 from noctaya_api.model_source import ModelSource, Scheme
-from noctaya_service.weights.file_choice import FURTHER_COPIES, first_shards, kept_files, matching, with_kept
+from noctaya_service.weights.file_choice import first_shards, kept_files, matching, with_kept
 from noctaya_service.weights.shard_index import unindexed_weights
 
 from noctaya_prewarm.cache.listing import Listing, RemoteFile
@@ -48,6 +48,8 @@ class Choice:
     """Whether the agent chose, and not the URI or a pattern."""
     notes: tuple[str, ...]
     """Sentences for the user."""
+    left_out_note: str
+    """The one of them that says what the agent has chosen to leave out; empty for none."""
     model_file: str
     """The first shard of the GGUF model that the URI names, else of the only one; else empty."""
 
@@ -98,8 +100,9 @@ def choose(
         raise NotFound(f"exclude {list(wanted.exclude)} leaves out {lost[0]}, which the URI names")
     notes += _unmatched("exclude", wanted.exclude, paths, candidates=chosen)
     left_out = tuple(file for file in listing.files if str(file.path) not in chosen)
-    if automatic and left_out:
-        notes.append(_left_out_note(left_out, source, chosen))
+    left_out_note = _left_out_note(left_out, source, chosen) if automatic and left_out else ""
+    if left_out_note:
+        notes.append(left_out_note)
     models = first_shards(named) or first_shards(chosen)
     files = tuple(file for file in listing.files if str(file.path) in chosen)
     return Choice(
@@ -107,6 +110,7 @@ def choose(
         left_out=left_out,
         automatic=automatic,
         notes=tuple(notes),
+        left_out_note=left_out_note,
         model_file=models[0] if len(models) == 1 and models[0] in chosen else "",
     )
 
@@ -155,7 +159,7 @@ def _left_out_note(left_out: tuple[RemoteFile, ...], source: ModelSource, chosen
     size = sum(file.size for file in left_out)
     amount = f"{size / 1e9:.1f} GB" if size >= 1e9 else f"{size / 1e6:.1f} MB"
     note = (
-        f"left out {amount} of {FURTHER_COPIES} ({enumeration(groups, limit=5)}); "
+        f"left out {amount} of further copies of the weights ({enumeration(groups, limit=5)}); "
         "for every file, include '*' (model.source.files.include)"
     )
     if source.is_hub and first_shards(str(file.path) for file in left_out):

@@ -425,10 +425,13 @@ def record_of(activation: Activation, *, failing: bool = False) -> dict[str, Any
     }
     over = activation.ended is not None
     outcome = ActivationOutcome.FAILED if over or failing else ActivationOutcome.IN_PROGRESS
+    obstacle = None if activation.ready else activation.obstacle or None
+    is_called_off = over and not activation.ready and obstacle is None
     return _present(
         {
             "outcome": ActivationOutcome.SUCCEEDED if activation.ready else outcome,
-            "message": None if activation.ready else activation.obstacle or (CALLED_OFF if over else None),
+            "message": CALLED_OFF if is_called_off else obstacle,
+            "calledOff": is_called_off or None,
             **{name: _timestamp(activation.epoch + at) for name, at in _present(moments).items()},
             **{to_camel(name): value for name, value in (swap_fields(listed) if listed else {}).items()},
         }

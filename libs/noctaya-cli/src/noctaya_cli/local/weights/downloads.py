@@ -26,7 +26,7 @@ from noctaya_cli.local.plan.service_plan import Download
 from noctaya_cli.local.replicas.child import Child, CommandFailed, spawn_guarded
 from noctaya_cli.models.on_disk.hub_cache import agent_environment
 from noctaya_cli.models.on_disk.mounts import MountHangs, read_briefly
-from noctaya_cli.weights.inspection import AGENT_COMMAND, agent_failure
+from noctaya_cli.weights.inspection import AGENT_COMMAND, agent_failure, agent_notes
 from noctaya_cli.weights.weights_cache import (
     has_left_out,
     hold_again,
@@ -113,10 +113,9 @@ async def fetch_weights(
         raise ModelUnavailable(
             "Failed", f"the program that downloads models can't be started: {error}"
         ) from error
-    outcome = agent_failure(text, code=ended.code or -(ended.signal or 0))
     if not ended.clean:
-        raise outcome
-    return outcome.message.partition("; ")[2]  # after "the model is complete and verified"
+        raise agent_failure(text, code=ended.code or -(ended.signal or 0))
+    return "; ".join(agent_notes(text))
 
 
 def _environment(download: Download) -> dict[str, str]:
