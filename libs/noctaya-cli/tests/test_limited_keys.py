@@ -12,6 +12,8 @@ from .test_keys import accepted, file, keys
 __all__ = ["file"]
 
 KEY = "sk-0123456789abcdef0123"
+WORDY = "sk-local-openwebui"
+"""A key without a digit."""
 LINE = f"name=app key={KEY} models=sql,qwen3:4b"
 
 
@@ -65,6 +67,12 @@ def test_a_mistyped_name_gets_a_warning(file: Path) -> None:
         *(f"production-team-2 models=a {label}={KEY}" for label in ("bearer", "api.key", "x", "name=a,x")),
         "app name=app models=a token=open-sesame",
         f"{KEY} models=a key=team-a",
+        *(
+            f"{first} models=a"
+            for first in ("openwebui", "local-openwebui-team", "sk-team", "sk-...", f"{WORDY},sk-b")
+        ),
+        *(f"{WORDY} models=a {later}" for later in ("open-sesame", "sk-abc", "x=sk-abc", "token=abc", KEY)),
+        *(f"{WORDY} models=a, {later}" for later in ("sk-abc", "a1b2c3d4e5f6a7b8")),
     ],
 )
 def test_a_mistake_disables_only_its_key(line: str) -> None:
@@ -109,6 +117,24 @@ def test_a_line_that_begins_with_its_key_opens_just_its_names(typed: str, names:
     corrected = mistake.split("`")[1].replace("KEY", KEY).encode()
     assert parse_keys(corrected).errors == []
     assert accepted(corrected, KEY).models == (None if ",*" in typed else expected.models)
+
+
+@pytest.mark.parametrize("rest", ["", ", b", " rpm=5 name=app", " team=x", " admin=true"])
+def test_a_key_is_known_by_its_prefix_if_no_other_word_could_be_one(rest: str) -> None:
+    line = f"{WORDY} models=chat{rest}".encode()
+    for content in (line, merged(b"", set(), line).content):
+        found = accepted(content, WORDY)
+        assert (found.models, found.admin) == (("chat", "b") if rest == ", b" else ("chat",), False)
+
+
+def test_the_gravest_mistakes_are_shown_first_and_the_rest_is_counted(file: Path) -> None:
+    lines = [f"{KEY}{number} models=a" for number in range(10)]
+    file.write_text("\n".join((*lines, f"{LINE},", f"{KEY}x model=a")))
+    warnings = [line for line in keys("list").stderr.splitlines() if line.startswith("warning")]
+    assert "line 12" in warnings[0]
+    assert "opens ALL models" in warnings[0]
+    assert "line 11" in warnings[1]
+    assert "has 2 more" in warnings[-1]
 
 
 def test_names_may_look_like_keys() -> None:

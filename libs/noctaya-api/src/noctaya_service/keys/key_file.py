@@ -24,6 +24,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from enum import IntEnum, auto
+from operator import itemgetter
 from typing import Final
 
 from noctaya_service.keys.model_lists import MODEL, TypedModels, typed_models
@@ -60,7 +62,17 @@ _KEY: Final = b"key="
 _MODELS: Final = b"models="
 _KEY_LIKE: Final = re.compile(r"(?<![-\w/])sk-.{13}|(?=[A-Za-z]{0,11}[0-9])[A-Za-z0-9]{12}")
 _KEY_LABEL: Final = re.compile(r"(key|token|secret|password|bearer)=", re.IGNORECASE)
+_PREFIXED_KEY: Final = re.compile(rb"(?<![-\w/])sk-\w[-\w]*")
 _NAMES: Final = re.compile(r"(name|models)=[^=]*", re.IGNORECASE)
+
+
+class _Gravity(IntEnum):
+    """What comes of a line with a mistake, the gravest first."""
+
+    OPENS_ALL = auto()
+    PASTED = auto()
+    OPENS_NOTHING = auto()
+    WORKS = auto()
 
 
 class KeyNumbers:
@@ -151,7 +163,7 @@ class KeySet:
     """By the digest of the key."""
     by_name: dict[str, list[KeyLine]] = field(default_factory=dict)
     errors: list[str] = field(default_factory=list)
-    """Mistakes, each with its line number and without a key."""
+    """Mistakes, each with its line number and without a key. The gravest come first."""
     weak: list[int] = field(default_factory=list)
     """Numbers of the lines whose key is short or not ASCII: often a heading or a paste that went wrong."""
     renamed: dict[str, str] = field(default_factory=dict)
@@ -190,7 +202,7 @@ def line_text(key: bytes, line: KeyLine) -> bytes:
     text = "".join(f" {name}={value}" for name, value in attributes.items() if value is not None)
     name = f"name={line.name}".encode()
     if line.models is not None:
-        is_paste = any(form.fullmatch(key) for form in _NOT_ONE_KEY)  # which `key=` would refuse
+        is_paste = _is_paste(key)  # which `key=` would refuse
         start = b"%b %b" % (key, name) if is_paste else b"%b key=%b" % (name, key)
         return b"%b models=%b%b" % (start, ",".join(line.models).encode(), text.encode())
     return b"%b %b%b" % (key, name, text.encode()) + (b" admin=true" if line.admin else b"")
@@ -232,22 +244,37 @@ def parse_keys(
         else:
             line, mistake = _judge_plain(secret, words[1:], former)
         judged.append((number, secret, line, mistake))
+    mistakes: list[tuple[_Gravity, str]] = []
     for number, secret, own_line, own_mistake in judged:
         digest = digest_of(secret)
         line, conflict = _within(own_line, allowed.get(secret))
         mistake = conflict or own_mistake
         if mistake:
-            keys.errors.append(f"line {number}: {mistake}")
+            gravity = _gravity(secret, line, is_limited=secret in allowed)
+            mistakes.append((gravity, f"line {number}: {mistake}"))
         if line is _IGNORED:
             found.append((number, b"", _IGNORED))
             continue
         if len(secret) < SHORT or not secret.isascii():
             keys.weak.append(number)
         found.append((number, digest, line))
+    keys.errors = [text for _, text in sorted(mistakes, key=itemgetter(0))]
     if all(line is _IGNORED for _, _, line in found):
         raise ValueError(keys.errors[0] if keys.errors else why_empty(content, "key"))
     _add_named(keys, found, numbers or KeyNumbers())
     return keys
+
+
+def _gravity(secret: bytes, line: KeyLine, *, is_limited: bool) -> _Gravity:
+    if line is _IGNORED:
+        return _Gravity.OPENS_NOTHING
+    if is_limited:
+        return _Gravity.WORKS
+    return _Gravity.PASTED if _is_paste(secret) else _Gravity.OPENS_ALL
+
+
+def _is_paste(secret: bytes) -> bool:
+    return any(form.fullmatch(secret) for form in _NOT_ONE_KEY)
 
 
 def _judge_plain(secret: bytes, words: list[bytes], previous: KeyLine | None) -> tuple[KeyLine, str]:
@@ -286,7 +313,7 @@ def _judge_limited(secret: bytes, words: list[bytes], previous: KeyLine | None) 
     typed = typed_models(words)
     if not _has_key_first(words, typed):
         advice = _advice(typed, _values(_KEY, words))
-        return _IGNORED, f"a limited key begins with its name; {advice}; the key is disabled"
+        return _IGNORED, f"it is not clear which word is the key; {advice}; the key is disabled"
     meant = _meant(typed)
     advice = _advice(typed, [secret])
     if not typed.names:
@@ -304,12 +331,24 @@ def _has_key_first(words: list[bytes], typed: TypedModels) -> bool:
     first, *rest = words
     if first.lower().startswith((_KEY, _MODELS)) or _values(_KEY, rest) or _has_labelled_key(words):
         return False
+    if _is_only_candidate(first, rest, typed):
+        return True
     unlisted = set(typed.other_words)
 
     def holds_only_names(word: bytes) -> bool:
         return not (word in unlisted or b"=" in word or _KEY_LIKE.search(word.decode("utf-8", "replace")))
 
     return _begins_with_key(first, [word for word in rest if not holds_only_names(word)])
+
+
+def _is_only_candidate(first: bytes, rest: list[bytes], typed: TypedModels) -> bool:
+    """Tell whether a line begins with a long `sk-…`, and holds nothing else that could be a key."""
+    if len(first) < SHORT or not _PREFIXED_KEY.fullmatch(first) or any(map(_PREFIXED_KEY.search, rest)):
+        return False
+    unnamed = (word.decode("utf-8", "replace") for word in rest if not word.startswith(b"name="))
+    if any(_KEY_LABEL.search(word) or ("=" not in word and _KEY_LIKE.search(word)) for word in unnamed):
+        return False
+    return all(b"=" in word for word in typed.other_words[1:])
 
 
 def _has_labelled_key(words: list[bytes]) -> bool:
@@ -354,7 +393,7 @@ def _parse_limited(words: list[bytes]) -> KeyLine:
     others = [word for word in words if not word.startswith((_KEY, _MODELS))]
     if (len(secrets), len(lists)) != (1, 1) or not all(map(_ATTRIBUTE.match, others)):
         raise ValueError("a limited key has name=, key= and models=, and then only rpm=, tpm= or concurrent=")
-    if not secrets[0] or any(form.fullmatch(secrets[0]) for form in _NOT_ONE_KEY):
+    if not secrets[0] or _is_paste(secrets[0]):
         raise ValueError("key= is one key, without quotes or commas")
     line = _parse_line(secrets[0], others)
     if line.admin:

@@ -206,6 +206,8 @@ def _store(  # noqa: PLR0917 - the options that all three commands share
 def _report(store: LocalKeys | ClusterKeys, mistakes: list[str], *, changed: bool) -> None:
     for mistake in mistakes[:_SHOWN]:
         complain(f"{store.place}, {mistake}", level="warning")
+    if (rest := len(mistakes) - _SHOWN) > 0:
+        complain(f"{store.place} has {rest} more; `noctaya keys list -o json` shows all", level="warning")
     for sentence in store.reach(changed=changed):
         note(sentence)
 

@@ -53,6 +53,8 @@ class KeyFile(WatchedFile[KeySet]):
         self.accepted = {}
         for error in keys.errors[:_LOGGED_LINES]:
             log.error("mistake in the key file %s, %s", self.path, error)
+        if (rest := len(keys.errors) - _LOGGED_LINES) > 0:
+            log.error("the key file %s has %d more mistakes", self.path, rest)
         if keys.weak and keys.weak != former.weak:
             log.warning(
                 "the key file %s has keys that are shorter than %d characters or not ASCII, in line %s",
