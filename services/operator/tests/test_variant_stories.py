@@ -118,6 +118,11 @@ async def test_an_adapter_is_added_retrained_broken_and_removed(engine: str, gat
         assert (await world.ask(model="law")).status == 404
         assert (world.replicas() == first) is (engine == "vllm")
 
+        await edit(world, sql=SQL, law=world.outside.retrain(LAW.source, is_broken=True))
+        assert "digest" not in world.variants()["law"]
+        assert (await world.ask(model="law")).status != 200
+        await edit(world, sql=SQL)
+
         await sleep(world)
         assert_nothing_is_spare(world)
 

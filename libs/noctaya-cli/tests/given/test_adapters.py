@@ -77,6 +77,18 @@ def test_add_finds_the_base_and_a_bad_adapter_changes_nothing(host: Host, base: 
     assert bases() == {}
 
 
+@pytest.mark.parametrize(("line", "is_kept"), [("list", True), ("remove sql", False), ("remove tiny", False)])
+def test_an_added_version_is_remembered_until_it_is_removed(
+    host: Host, base: Path, line: str, is_kept: bool
+) -> None:
+    noctaya("add tiny")
+    noctaya("add sql")
+    (plan,) = host.plans(str(default_path()))
+    noctaya(line)
+    shutil.rmtree(host.folder / "sql")
+    assert (asyncio.run(bring_adapter(plan, "sql")).previous is not None) is is_kept
+
+
 def test_add_says_what_a_gguf_adapter_lacks(gguf_adapter: Path) -> None:
     noctaya("add a.gguf")
     assert "name it with --base. The file has a." in noctaya("add law.gguf", code=1)

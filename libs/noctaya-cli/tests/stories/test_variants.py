@@ -10,9 +10,12 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
+from noctaya_cli.control.file.removing import remove_variants
+from noctaya_cli.local.adapters.folders import Folders
 from noctaya_cli.local.plan import gateway_plan
 from noctaya_cli.local.reload.reloader import LONG_SETTLE_TIME
 from noctaya_cli.local.service import LocalService
+from noctaya_cli.models.file.reading import read_models_file
 from noctaya_cli.weights.weights_cache import cache_directory
 from noctaya_kit.simulation.processes import simulated
 
@@ -159,6 +162,72 @@ async def test_a_rollback_neither_answers_for_a_new_variant_nor_brings_back_a_re
         await stage.edit("small", TYPO | {"source": "./small-tuned.gguf"})
         assert await applied(stage, "small-new") is None
         assert await applied(stage, LEGAL) is None
+        assert await applied(stage, SQL) == stage.trained[SQL]
+
+
+def take_away(stage: Stage, variant: str) -> None:
+    (stage.computer.home / f"{variant}.lora.gguf").unlink()
+
+
+async def assert_never_answered(stage: Stage, variant: str) -> None:
+    assert await applied(stage, variant) is None
+    status = (await variant_statuses(stage))[variant]
+    assert (status["state"], "digest" in status) == ("Failed", False)
+
+
+@pytest.mark.parametrize("source", [f"./{SQL}.lora.gguf", "./later.gguf"])
+@pytest.mark.parametrize("removal", ["command", "edit before a run", "edit beside a user of the cache"])
+@simulated
+async def test_a_later_variant_does_not_answer_with_a_removed_adapter(
+    monkeypatch: pytest.MonkeyPatch, removal: str, source: str
+) -> None:
+    later = {SQL: {"adapter": source}}
+    async with served() as stage:
+        await stage.add_variants("small", SQL)
+        assert await applied(stage, SQL) == stage.trained[SQL]
+        if removal == "edit beside a user of the cache":
+            monkeypatch.setattr(Folders, "delete", lambda *_: None)
+            await stage.remove_variant("small", SQL)
+            await asyncio.sleep(LONG_SETTLE_TIME + 5)
+        else:
+            await stage.computer.stop_run()
+            if removal == "command":
+                remove_variants(read_models_file(stage.computer.models_file), [SQL], say=print)
+            else:
+                await stage.remove_variant("small", SQL)
+                await stage.computer.start_run()
+                await stage.computer.stop_run()
+        take_away(stage, SQL)
+        await stage.edit("small", {"variants": later})
+        if removal == "edit beside a user of the cache":
+            await assert_never_answered(stage, SQL)
+            await stage.computer.stop_run()
+        await stage.computer.start_run()
+        await assert_never_answered(stage, SQL)
+
+
+@pytest.mark.parametrize("is_from_an_older_release", [False, True])
+@simulated
+async def test_another_source_in_the_next_run_begins_a_new_variant(
+    is_from_an_older_release: bool,
+) -> None:
+    async with tuned() as stage:
+        await stage.computer.stop_run()
+        if is_from_an_older_release:
+            next(cache_directory().glob("adapters-*/.sources.json")).unlink()
+        take_away(stage, LEGAL)
+        await stage.edit("small", {"variants": stage.variants("small") | {SQL: {"adapter": "./later.gguf"}}})
+        await stage.computer.start_run()
+        await assert_never_answered(stage, SQL)
+        assert await applied(stage, LEGAL) == stage.trained[LEGAL]
+
+
+@simulated
+async def test_a_mistyped_source_keeps_the_previous_version_also_in_the_next_run() -> None:
+    async with tuned() as stage:
+        await stage.edit("small", {"variants": stage.variants("small") | {SQL: {"adapter": "./typo.gguf"}}})
+        assert await applied(stage, SQL) == stage.trained[SQL]
+        await stage.restart("SIGTERM")
         assert await applied(stage, SQL) == stage.trained[SQL]
 
 

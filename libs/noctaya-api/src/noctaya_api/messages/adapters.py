@@ -17,6 +17,8 @@ from pydantic.alias_generators import to_camel
 ENV_ORDER: Final = "NOCTAYA_PREWARM_ADAPTERS"
 TERMINATION_FIELD: Final = "adapters"
 GGUF_FILE: Final = "adapter.gguf"
+RECORDS_FOLDER: Final = ".noctaya"
+"""Beside the versions. Its files NAME/*.json say which is the last good version of a name."""
 DIGEST_LENGTH: Final = 12
 MAX_MESSAGE: Final = 400
 _MAX_UNPACKED: Final = 8 * 2**20

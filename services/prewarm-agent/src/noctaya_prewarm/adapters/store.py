@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from noctaya_api.messages.adapters import DIGEST_LENGTH, AdapterResult
+from noctaya_api.messages.adapters import DIGEST_LENGTH, RECORDS_FOLDER, AdapterResult
 from pydantic import BaseModel
 
 from noctaya_prewarm.cache.disk import sync_directory, write_synced
@@ -43,7 +43,7 @@ class Store:
 
     def __init__(self, root: Path, *, base: str) -> None:
         self.root = root
-        self._state = root / ".noctaya"
+        self._state = root / RECORDS_FOLDER
         self._base = hashlib.sha256(base.encode()).hexdigest()[:DIGEST_LENGTH]
 
     def recall(self, name: str) -> Record | None:

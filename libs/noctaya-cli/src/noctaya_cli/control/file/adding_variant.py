@@ -24,6 +24,7 @@ from noctaya_cli.control.file.adding import (
 from noctaya_cli.control.file.following import command_for, wait_for_runs
 from noctaya_cli.errors import IsAdapter, ModelUnavailable, OptionError
 from noctaya_cli.local.adapters.agent import bring_adapter, keeping_adapters
+from noctaya_cli.local.adapters.sources import forget_removed, note_sources
 from noctaya_cli.local.directory.runs import Run
 from noctaya_cli.local.plan.loading import hold_weights
 from noctaya_cli.local.plan.service_plan import ServicePlan
@@ -119,6 +120,7 @@ def _add_variant(
         return with_variant(text, base.name, name, source)
 
     plan = _plan_base(editor.preview(change), name)
+    forget_removed(path, before.bases)
     with keeping_adapters(plan):
         result = asyncio.run(bring_adapter(plan, name))
         if result.cause:
@@ -130,6 +132,9 @@ def _add_variant(
         if doubt := base_doubt(adapter, base.source):
             say(f"  warning: {doubt}")
         editor.save(change)
+        assert plan.adapter_base is not None
+        with suppress(OSError):  # a run notes them too
+            note_sources(plan.adapter_base, plan.adapter_sources, kept={name})
         outcome = "is up to date in" if name in before.bases else "was added to"
         say(f"{name} {outcome} {path}")
         _report_runs(path, base.service, result, say=say)

@@ -10,6 +10,7 @@ from rich.filesize import decimal
 
 from noctaya_cli.control.file.following import wait_for_runs
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.adapters.sources import forget_removed
 from noctaya_cli.local.directory.runs import Run
 from noctaya_cli.local.prompt_cache import folders
 from noctaya_cli.models.file.editing import edit_file, without_model, without_variant
@@ -59,6 +60,7 @@ def remove_entries(
         return text
 
     after, names = edit_file(file.path, change), dict.fromkeys(each.name for each in entries)
+    forget_removed(file.path, after.bases)
     for name in names:
         say(f"{name} was removed from {file.path}")
     for line in _consequences(file, after, entries, services):
@@ -113,7 +115,7 @@ def remove_variants(file: ModelsFile, names: Sequence[str], *, say: Callable[[st
             if variant.name in names
         ]
 
-    edit_file(file.path, change)
+    forget_removed(file.path, edit_file(file.path, change).bases)
     for name in names:
         say(f"the variant {name} was removed from {file.path}")
     for run in wait_for_runs(file.path, lambda run: not served(run)):

@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import tempfile
+import threading
 from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
@@ -22,6 +23,13 @@ _DISCARDED: Final = ".discarded-"
 def variant_of(folder: str) -> str:
     """Return the NAME of NAME-DIGEST."""
     return folder.rpartition("-")[0]
+
+
+def replace_file(path: Path, content: bytes) -> None:
+    """Write a file so that no reader sees a part of it. Raises OSError."""
+    draft = path.with_suffix(f".{os.getpid()}-{threading.get_ident()}")
+    draft.write_bytes(content)
+    draft.replace(path)
 
 
 class Folders:

@@ -18,6 +18,7 @@ from noctaya_service.process.threads import in_daemon_thread
 
 from noctaya_cli.local.adapters.agent import Results, bring_adapters
 from noctaya_cli.local.adapters.folders import Folders, variant_of
+from noctaya_cli.local.adapters.sources import note_sources
 from noctaya_cli.local.adapters.verdicts import Judged, VerdictFile
 from noctaya_cli.local.observe.file_watch import SETTLE_TIME
 from noctaya_cli.local.plan.service_plan import AdapterBase, ServicePlan
@@ -116,6 +117,10 @@ class Stock:
         self._hung = set[Path]()
         self._base_version = ""
         self._sources: Mapping[str, agent.WantedAdapter] = {}
+        self._noted: Mapping[str, agent.WantedAdapter] = self._sources
+        """The sources that the cache knows of."""
+        self._removed = set[str]()
+        """The variants that have gone since those were noted."""
         self._adapters: dict[str, _Adapter] = {}
         self._checks: dict[asyncio.Task[None], set[_Adapter]] = {}
         self._awaited_until: float | None = None
@@ -176,6 +181,7 @@ class Stock:
         # A later variant with the same name must not go back to these versions.
         removed = self._sources.keys() - sources.keys()
         self._verdicts.keep_only([each for each in self._verdicts.entries if variant_of(each) not in removed])
+        self._removed |= removed
         self._sources = sources
         self._adapters = {name: self._after_edit(each) for name, each in sources.items()}
         for task, batch in self._checks.items():
@@ -218,11 +224,25 @@ class Stock:
         if (self.results, self.is_awaited) != before:
             self._changed()
 
+    async def _note_sources(self) -> None:
+        def note() -> None:
+            self._folders.open()
+            note_sources(self._base, sources, kept=kept, removed=removed)
+
+        sources, removed = self._sources, self._removed
+        kept = self._noted.keys() - removed
+        self._removed = set()
+        with suppress(OSError):  # the agent reports a cache that can't be written
+            await in_daemon_thread(note)
+        self._noted = sources
+
     async def _look_at_cache(self) -> None:
         def list_folders() -> set[str]:
             self._folders.open()
             return self._folders.names()
 
+        if self._noted is not self._sources or self._removed:
+            await self._note_sources()
         await self._verdicts.sync()
         is_changing = bool(self._checks)
         try:
@@ -273,7 +293,7 @@ class Stock:
     async def _check_what_is_due(self, group: asyncio.TaskGroup) -> None:
         adapters = self._adapters
         files = await self._read_files({each.path for each in adapters.values() if each.path})
-        if adapters is not self._adapters:  # an edit has come meanwhile
+        if adapters is not self._adapters or self._noted is not self._sources:  # an edit has come meanwhile
             return
         busy, batch = set[_Adapter]().union(*self._checks.values()), set[_Adapter]()
         for adapter in adapters.values():

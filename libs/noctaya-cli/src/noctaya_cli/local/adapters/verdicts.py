@@ -1,7 +1,6 @@
 """The file that keeps the engine's word on the versions in one entry of the cache, for all runs."""
 
-import os
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache, partial
@@ -11,6 +10,8 @@ from noctaya_core.adapter_verdicts import Verdict
 from noctaya_core.engine.adapters import AdapterVersion
 from noctaya_service.process.threads import in_daemon_thread
 from pydantic import TypeAdapter
+
+from noctaya_cli.local.adapters.folders import replace_file
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,6 +47,11 @@ class VerdictFile:
         """Remove the entries of all other folders."""
         self.change(dict.fromkeys(self.entries.keys() - folders))
 
+    def remove_now(self, is_gone: Callable[[str], bool]) -> None:
+        """Remove the entries of some folders from the file. It blocks, and raises OSError."""
+        self._merge({})
+        self._merge(dict.fromkeys(filter(is_gone, self._stored)))
+
     async def sync(self) -> None:
         """Take up the changes of other runs, and save those of this one."""
         saving = dict(self._unsaved)
@@ -62,9 +68,7 @@ class VerdictFile:
         if changes:
             self._stored = _changed(self._stored, changes)
             self._content = _codec().dump_json(self._stored, exclude_defaults=True)
-            draft = self._path.with_suffix(f".{os.getpid()}")
-            draft.write_bytes(self._content)
-            draft.replace(self._path)
+            replace_file(self._path, self._content)
 
 
 def _changed(entries: Mapping[str, Judged], changes: _Changes) -> dict[str, Judged]:

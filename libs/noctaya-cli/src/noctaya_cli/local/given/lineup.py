@@ -77,6 +77,11 @@ class Lineup:
         """See Editable."""
         return self.aliases.keys() - (self.file.aliases if self.file else ())
 
+    @property
+    def variant_names(self) -> Collection[str]:
+        """See Editable."""
+        return self.file.bases if self.file else ()
+
     def after_edit(self, options: RunOptions) -> RunOptions:
         """Return the options with the models file as it is now. Raises OptionError or ManifestError."""
         if options.models_file is None:

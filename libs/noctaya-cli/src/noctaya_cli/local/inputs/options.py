@@ -49,6 +49,10 @@ class Editable(Protocol):
     def unstated_aliases(self) -> set[str]:
         """The aliases that the file does not state, such as the names of a folder's models."""
 
+    @property
+    def variant_names(self) -> Collection[str]:
+        """The file's variants, also those of the models that are left out."""
+
     def after_edit(self, options: RunOptions) -> RunOptions:
         """The options with the file as it is now. Raises OptionError or ManifestError."""
 

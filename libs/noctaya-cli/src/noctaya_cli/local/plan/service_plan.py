@@ -283,6 +283,8 @@ class AdapterBase:
     family: Family
     version: tuple[int, ...]
     support: AdapterSupport
+    models_file: str = ""
+    """The real path of the file that has the variants; empty for manifests and arguments."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -94,6 +94,7 @@ def _plan_base(
         family=family,
         version=version,
         support=support,
+        models_file=os.path.realpath(here.models_file) if here.models_file else "",
     )
 
 

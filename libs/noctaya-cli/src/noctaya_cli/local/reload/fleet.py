@@ -13,6 +13,7 @@ from noctaya_api import names
 from noctaya_api.keep import Keep
 
 from noctaya_cli.errors import OptionError
+from noctaya_cli.local.adapters.sources import forget_removed
 from noctaya_cli.local.directory.request_files import asked_services
 from noctaya_cli.local.directory.runs import RunningRemote
 from noctaya_cli.local.gateway.process import Gateway
@@ -186,6 +187,8 @@ class Fleet:
         self.plans, self._options, self._absent = plans, options, absent
         with suppress(OptionError):  # the download or the engine reports a cache that can't be written
             hold_weights(plans)  # again, since a service may have ended and released them during the planning
+        if options.models_file and options.lineup:
+            forget_removed(options.models_file, options.lineup.variant_names)
         needed = [*plans, *(plan for plan in self._ways_back() if plan.name in wanted)]
         self._downloads.want(plan.weights for plan in needed if plan.weights is not None)
         for slot in self._slots.values():
