@@ -14,6 +14,7 @@ from noctaya_api.v1alpha1.vendor import Vendor
 from noctaya_core.engine.description import Choice, Device, Format, Model
 from noctaya_core.engine.families import FAMILIES
 from noctaya_core.engine.families._chat_formats import FORMATS, UNKNOWN
+from noctaya_core.engine.families._pytorch import MISSING_ENCODERS
 from noctaya_core.engine.families._vllm_dropped import IN_PLUGINS, LAST_RELEASE
 from noctaya_core.engine.settings import CommandLine
 from noctaya_parts import ensure
@@ -110,3 +111,11 @@ def test_the_dropped_architectures_are_those_of_vllms_registry() -> None:
     ours = {name: ".".join(map(str, last)) for name, last in LAST_RELEASE.items()}
     assert ours == ast.literal_eval(tables["_PREVIOUSLY_SUPPORTED_MODELS"])
     assert set(IN_PLUGINS) == set(ast.literal_eval(tables["_OOT_SUPPORTED_MODELS"]))
+
+
+def test_vllm_has_no_code_for_the_encoders_that_get_a_warning() -> None:
+    prefix = ensure("vllm")["vllm"].resolve().parents[1]
+    registry = next(prefix.glob("lib/python*/site-packages/vllm/model_executor/models/registry.py"))
+    text = registry.read_text().lower()
+    assert '"bertmodel"' in text
+    assert [each for each in MISSING_ENCODERS if f'"{each.replace("-", "")}' in text] == []

@@ -1,11 +1,13 @@
 """The engine, accelerators, names and defaults that models of the command line get."""
 
+import json
 from pathlib import Path
 
 import pytest
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.machine.hardware import detect_hardware
+from noctaya_cli.text.notes import Level
 
 from .conftest import Host
 
@@ -205,3 +207,33 @@ def test_names_are_unique_and_a_reload_changes_nothing(host: Host) -> None:
         ("a-3", "llama-server"),
     ]
     assert make_plans(options, path=host.path) == plans
+
+
+DISTILBERT = {"architectures": ["DistilBertForSequenceClassification"], "model_type": "distilbert"}
+
+
+@pytest.mark.parametrize(
+    ("config", "reason"),
+    [
+        (DISTILBERT | {"num_labels": 2}, "vLLM is not known to run distilbert models"),
+        ({"architectures": ["Dinov2Model"], "num_channels": 3}, "it is no language model"),
+    ],
+)
+def test_a_model_that_no_engine_runs_gets_a_warning_and_no_task(
+    host: Host, config: dict[str, object], reason: str
+) -> None:
+    host.install("vllm")
+    host.weights("b")
+    host.write("b/config.json", json.dumps(config).encode())
+    (planned,) = host.options("b").lineup.plan.models.values()
+    assert any(reason in each.text for each in planned.notes if each.level is Level.WARNING)
+    assert planned.service.spec.model.task is None
+    assert '"capabilities":[]' in "".join(planned.manifest["metadata"]["annotations"].values())
+
+
+def test_no_engine_is_advised_for_a_voice(host: Host) -> None:
+    host.write("voice/config.json", b'{"model_type": "style_text_to_speech_2"}')
+    host.write("voice/model.onnx", b"weights")
+    message = host.refusal("voice")
+    assert "no engine is known to run it" in message
+    assert "install" not in message

@@ -20,6 +20,8 @@ GPU_PACKAGES: Final = """
     humming-kernels
 """
 """Requirements of the wheel that are not installed from the package index."""
+PACKAGES: Final = (f"vllm=={VERSION}", "loguru", "soundfile")
+"""soundfile reads audio in place of torchcodec."""
 PLUGIN: Final = Path(__file__).with_name("vllm_plugin")
 PLUGIN_NAME: Final = "noctaya_vllm_plugin"
 ENTRY_POINTS: Final = f"""\
@@ -46,7 +48,7 @@ def _install(folder: Path, report: Report) -> None:
     excluded = folder / "excluded.txt"
     excluded.write_text("\n".join(GPU_PACKAGES.split()))
     options = (f"--python={folder}/bin/python", f"--excludes={excluded}", "--only-binary=:all:")
-    run(*UV, "pip", "install", *options, f"vllm=={VERSION}", "loguru", cwd=folder)
+    run(*UV, "pip", "install", *options, *PACKAGES, cwd=folder)
     _install_plugin(folder / f"lib/python{PYTHON}/site-packages")
     launcher = folder / "launcher/vllm"
     launcher.parent.mkdir()
@@ -64,8 +66,9 @@ def _install_plugin(site_packages: Path) -> None:
 
 
 def _cache_key() -> str:
-    """A folder name that changes with the plugin and the launcher."""
-    text = LAUNCHER + FEWER_COLLECTIONS + "".join(file.read_text() for file in sorted(PLUGIN.glob("*.py")))
+    """A folder name that changes with the packages, the plugin and the launcher."""
+    plugin = [file.read_text() for file in sorted(PLUGIN.glob("*.py"))]
+    text = "".join((*PACKAGES, LAUNCHER, FEWER_COLLECTIONS, *plugin))
     return f"vllm-{VERSION}-{hashlib.sha256(text.encode()).hexdigest()[:8]}"
 
 

@@ -58,9 +58,15 @@ class Model:
     task: Task | None = None
     """The most likely one."""
     task_is_certain: bool = False
-    """Whether the files rule out every other task."""
+    """Whether the files rule out every other task. Without a `task`, it has none that Noctaya knows."""
+    is_language_model: bool = True
+    """False for a model that only reads images or sound, or only makes them."""
     is_encoder: bool = False
     """Whether every token attends to the whole input, as in BERT."""
+    is_encoder_decoder: bool = False
+    """Whether its layers also cache the output of an encoder, as Whisper's do."""
+    encoder_positions: int = 0
+    """The length of that output for one request."""
     pooling: str = ""
     """What a GGUF file states: mean, cls, last or rank."""
     sees_images: bool = False

@@ -52,6 +52,8 @@ class MemoryUse:
     """Whether the size of the KV cache must be stated on CPUs."""
     whole_windows: bool = False
     """Whether sliding-window layers keep the whole context too."""
+    encoder_tokens: int = 0
+    """The least room in the cache that it wants for the encoder of an encoder-decoder model."""
     slots: int = 1
     """Sequences that each get a window and a recurrent state at the start."""
     own_slots: tuple[int, ...] = ()

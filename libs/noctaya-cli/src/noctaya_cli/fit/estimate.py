@@ -309,12 +309,19 @@ class Layout:
 
     def _cells(self, layers: Layers, tokens: int) -> int:
         """How many tokens these layers keep in one buffer."""
-        whole = self._buffer_tokens(tokens)
+        whole = self._buffer_tokens(tokens) + self._encoder_cells(tokens)
         if layers.kind is not CacheKind.WINDOW or self.use.whole_windows:
             return whole
         sharing = self.use.slots // self._cache_buffers
         cells = sharing * layers.window + (self.use.batch or tokens)
         return min(whole, -(-cells // _CELL_STEP) * _CELL_STEP)
+
+    def _encoder_cells(self, tokens: int) -> int:
+        """Count the positions of an encoder's output that each layer of its decoder keeps too."""
+        if not self.model.is_encoder_decoder:
+            return 0
+        # The further step covers the rounding to blocks, which is large beside so short a context.
+        return max(self.model.encoder_positions, self.use.encoder_tokens, tokens) + _CELL_STEP
 
     def _cell_size(self, layers: Layers) -> float:
         """One token in these layers. With more devices than KV heads, tensor parallelism copies the heads."""

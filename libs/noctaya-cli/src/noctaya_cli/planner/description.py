@@ -45,7 +45,7 @@ def describe_placement(
     on_devices = estimate.main.total if estimate.devices else 0
     found = tuple(dict.fromkeys(_capabilities(placement, launch)))
     # A wrapper of the user's may do more than the model's files say.
-    is_complete = placement.engine.takes_flags and model.task
+    is_complete = placement.engine.takes_flags and (model.task or model.task_is_certain)
     return ModelDescription(
         engine=placement.family,
         format="safetensors" if model.format in {Format.TRANSFORMERS, Format.MISTRAL} else model.format,
@@ -80,7 +80,7 @@ def with_prompts(description: ModelDescription, placement: Placement) -> ModelDe
 
 def _capabilities(placement: Placement, launch: Launch) -> Iterator[str]:
     model, files = placement.model, placement.spec.files
-    if model.task not in {Task.GENERATE, None}:
+    if model.task is not Task.GENERATE and (model.task or model.task_is_certain):
         if model.task is Task.EMBED:
             yield "embedding"
         return

@@ -145,6 +145,11 @@ def _installed(spec: ModelSpec, found: dict[Family, Model], target: Target) -> l
             f"{contents.label} needs {either(families, target)}, but its `program` is taken for "
             f"{either(installed, target)}.\nName another program, or say with `engine` what this one is."
         )
+    if not (model.is_language_model or model.task or spec.engine):
+        raise OptionError(
+            f"{contents.label} is no language model, and no engine is known to run it.\n"
+            "If it has a server of its own, give that as a `command` in the models file."
+        )
     where = "the PATH in its `env`" if "PATH" in spec.env else "PATH"
     missing = "none of them is" if len(families) > 1 else "it is not"
     purpose = "" if model.task in {None, Task.GENERATE} else f" to {model.task}"

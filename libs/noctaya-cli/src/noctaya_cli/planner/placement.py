@@ -481,11 +481,14 @@ def _with_selected_task(
 ) -> Model:
     """Give a model the task that the engine's flags select. Adds any warning to `notes`."""
     if (selected := engine.traits.settings(line).tasks) and model.task not in selected:
-        if model.task_is_certain:
+        if model.task and model.task_is_certain:
             text = f"its task is to {model.task}, but the engine's flags or variables set another"
             notes.append(warning("task", text))
         return replace(model, task=min(selected) if len(selected) == 1 else None, task_is_certain=False)
-    if model.task and engine.traits.rank(model) is None:
+    if not (model.is_language_model or model.task):
+        text = f"{target.name_of(engine.family)} is not known to run it, since it is no language model"
+        notes.append(warning("task", text))
+    elif model.task and engine.traits.rank(model) is None:
         text = f"{target.name_of(engine.family)} is not known to {model.task} with such a model"
         notes.append(warning("task", text))
     return model

@@ -31,6 +31,11 @@ _FOREIGN_QUANTIZATIONS: Final = frozenset({"aqlm", "bitnet", "eetq", "exl2", "ex
 _ENCODER_DECODERS: Final = frozenset(
     {"t5", "mt5", "umt5", "longt5", "bart", "mbart", "marian", "m2m_100", "pegasus"}
 )
+"""These are encoder-decoders even if their config.json doesn't say so."""
+_OWN_ENCODER_DECODERS: Final = frozenset({"whisper", "canary", "cohere_asr", "nemotron_parse"})
+"""vLLM has code of its own for these."""
+MISSING_ENCODERS: Final = frozenset({"distilbert", "mpnet", "deberta", "deberta-v2"})
+"""Neither engine has code for these, and vLLM can't run that of Transformers."""
 _SCORING_CLASS: Final = re.compile(r"(?:Classification|RewardModel)$")
 _OLD_AMD: Final = re.compile(r"gfx(8..|90[0-9c]|10..)")
 
@@ -92,7 +97,10 @@ def common_doubts(
         )
     if model.quantization in _FOREIGN_QUANTIZATIONS:
         yield f"{title} has no support for {model.quantization} weights; take a copy in AWQ, GPTQ or FP8"
-    if model.model_type in _ENCODER_DECODERS:
+    if model.model_type in MISSING_ENCODERS:
+        yield f"{title} is not known to run {model.model_type} models"
+    is_encoder_decoder = model.is_encoder_decoder or model.model_type in _ENCODER_DECODERS
+    if is_encoder_decoder and model.model_type not in _OWN_ENCODER_DECODERS:
         yield f"{title} may not load {model.model_type} models without a plugin: they are encoder-decoders"
     if device is None:
         return
@@ -158,7 +166,7 @@ def may_generate(model: Model) -> bool:
     """Whether a model generates text, or may do so as far as its files show."""
     if model.task is not None:
         return model.task is Task.GENERATE
-    return not (model.is_encoder or _SCORING_CLASS.search(model.architecture))
+    return model.is_language_model and not (model.is_encoder or _SCORING_CLASS.search(model.architecture))
 
 
 def scores_by_token(model: Model) -> bool:

@@ -181,7 +181,9 @@ def _asked_task(line: CommandLine) -> Task | None:
 
 def _task(model: Model, line: CommandLine) -> Task:
     """The model's task; where that is a guess, the one that the command line asks for."""
-    return (None if model.task_is_certain else _asked_task(line)) or model.task or Task.GENERATE
+    if model.task and model.task_is_certain:
+        return model.task
+    return _asked_task(line) or model.task or Task.GENERATE
 
 
 def _pass_size(model: Model, line: CommandLine) -> int:

@@ -54,6 +54,7 @@ _SIZING: Final = Sizing(
 )
 _CACHE: Final = Option(*abbreviations("--kv-cache-memory-bytes", "--kv-cache-mem"))
 _CPU_CACHE: Final = Option(variable="VLLM_CPU_KVCACHE_SPACE")
+_BATCH: Final = Option("--max-num-batched-tokens")
 _RUNNER: Final = Option("--runner")
 _POOLING_TASKS: Final = frozenset({"embed", "embedding", "classify", "score", "reward"})
 BITSANDBYTES_PLUGIN_SINCE: Final = (0, 28)
@@ -354,9 +355,7 @@ def _memory_use(model: Model, device: Device | None, build: Build, line: Command
     # Since 0.35 it measures what is free on NVIDIA's and AMD's GPUs, and takes all of that.
     measures = device is not None and device.vendor in {Vendor.NVIDIA, Vendor.AMD}
     measures &= version >= (0, 35) if version else has_auto
-    is_large = (
-        device is not None and device.memory >= 70 << 30 and not re.search("(?i)a100|gb10", device.product)
-    )
+    is_large = _is_large(device)
     use = torch_memory(model)
     is_plain = not (device or model.sees_images or line.has(Option("--no-enforce-eager")))
     return replace(
@@ -376,9 +375,27 @@ def _memory_use(model: Model, device: Device | None, build: Build, line: Command
         cache_step=1 << (20 if device or (version or _CHECKED) >= _CHECKED else 30),
         max_sequences=1024 if is_large else 256,
         # Sliding windows keep the two batches that are in flight.
-        batch=2 * (line.number(Option("--max-num-batched-tokens")) or (8192 if is_large else 2048)),
+        batch=2 * (line.number(_BATCH) or (8192 if is_large else 2048)),
+        # It starts only if the encoder's part of the cache holds a whole batch.
+        encoder_tokens=line.number(_BATCH) or _default_batch(device, line),
         whole_windows=line.is_on(Option("--disable-hybrid-kv-cache-manager")),
     )
+
+
+def _is_large(device: Device | None) -> bool:
+    """Tell whether vLLM has larger batches on this device."""
+    return device is not None and device.memory >= 70 << 30 and not re.search("(?i)a100|gb10", device.product)
+
+
+def _default_batch(device: Device | None, line: CommandLine) -> int:
+    """Compute vLLM's default for `--max-num-batched-tokens`."""
+    if device is None:
+        tokens = 2048 * (line.number(_SIZING.tensor_parallel) or 1)
+    elif device.memory >= 160 << 30:
+        tokens = 16_384
+    else:
+        tokens = 8192 if _is_large(device) else 2048
+    return 2 * tokens if line.value(Option("--performance-mode")) == "throughput" else tokens
 
 
 def _takes_drain_flag(image: str) -> bool:

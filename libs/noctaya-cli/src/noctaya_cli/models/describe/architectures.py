@@ -14,6 +14,7 @@ class Architecture:
     task: Task | None = None
     """Its task, whatever the name of its class suggests."""
     is_encoder: bool = False
+    is_encoder_decoder: bool = False
     reserved_positions: int = 0
     """Rows of the position table that no token can have."""
     full_every: int = 0
@@ -67,9 +68,8 @@ MODEL_TYPES: Final = {
     **_rows("bert distilbert albert electra deberta deberta-v2 modernbert nomic_bert gte eurobert", _ENCODER),
     **_rows("new", Architecture(is_encoder=True, is_built_in=False)),
     **_rows("roberta xlm-roberta camembert mpnet", Architecture(is_encoder=True, reserved_positions=2)),
-    **_rows(
-        "whisper canary cohere_asr ming_v3_asr moss_transcribe_diarize", Architecture(task=Task.TRANSCRIBE)
-    ),
+    **_rows("whisper canary cohere_asr", Architecture(task=Task.TRANSCRIBE, is_encoder_decoder=True)),
+    **_rows("ming_v3_asr moss_transcribe_diarize", Architecture(task=Task.TRANSCRIBE)),
     # These are plain, but their repositories often bring code that the engines no longer need.
     **_rows(
         "afmoe dbrx deepseek_v2 deepseek_v3 deepseek_v32 ernie4_5 ernie4_5_moe exaone falcon", Architecture()

@@ -19,7 +19,7 @@ from noctaya_cli.models.describe.settings import (
     gaps,
     short_text,
 )
-from noctaya_cli.models.describe.tasks import checkpoint_task
+from noctaya_cli.models.describe.tasks import Verdict, checkpoint_task, is_language_model
 
 _TORCH_COPIES: Final = (
     r"(?!consolidated|adapter_model)(?!.*\.(?:fp16|bf16|fp32)\b)[^/]*\.safetensors",
@@ -64,13 +64,19 @@ def describe_checkpoint(listing: ModelListing, stored: Format, *, name: str) -> 
     """Describe the checkpoint among the listing's files."""
     outer = Settings.without_nulls(listing.params if stored is Format.MISTRAL else listing.config)
     whole = Settings(outer | outer.section("thinker_config"))
-    stated = Settings(whole | whole.section(*_LANGUAGE_MODEL))
     model_type = outer.text("model_type")
     outermost = MODEL_TYPES.get(model_type, Architecture())
+    stated = Settings(whole | whole.section(*_LANGUAGE_MODEL))
+    is_encoder_decoder = outermost.is_encoder_decoder or stated.get("is_encoder_decoder") is True
+    if is_encoder_decoder:
+        stated = Settings(stated | _decoder_settings(stated))
     architecture = MODEL_TYPES.get(stated.text("model_type"), outermost)
     config = Settings({**architecture.defaults, **stated})
     class_name = short_text(next(iter(outer.sequence("architectures")), ""))
     verdict = checkpoint_task(listing, whole, outermost, class_name=class_name, name=name)
+    is_language = is_language_model(config, verdict, stored)
+    if not is_language:
+        verdict = Verdict(None, is_certain=True)
     sizes = {file.path: file.size for file in listing.files}
     weights = sum(sizes[path] for path in weight_files(sizes, stored, listing.unindexed))
     count = config.count(*_LAYER_KEYS, limit=MAX_LAYERS) or len(config.sequence("layers_block_type"))
@@ -89,7 +95,10 @@ def describe_checkpoint(listing: ModelListing, stored: Format, *, name: str) -> 
         name=name,
         task=verdict.task,
         task_is_certain=verdict.is_certain,
+        is_language_model=is_language,
         is_encoder=is_encoder,
+        is_encoder_decoder=is_encoder_decoder,
+        encoder_positions=config.count("max_source_positions") if is_encoder_decoder else 0,
         sees_images=any(whole.get(key) for key in _VISION_KEYS),
         weights=weights,
         expert_weights=estimated_experts(weights, config.count(*_EXPERT_KEYS)),
@@ -109,6 +118,12 @@ def describe_checkpoint(listing: ModelListing, stored: Format, *, name: str) -> 
         needs_remote_code=_needs_remote_code(listing, outer),
         notes=tuple(filter(None, (*skipped, verdict.note, unknown, unknown_kinds_note(config)))),
     )
+
+
+def _decoder_settings(config: Settings) -> Settings:
+    """Find the decoder's own settings in those of an encoder-decoder model; empty if they are mixed."""
+    decoder = config.section("decoder", "decoder_config", "transf_decoder")
+    return decoder.section("config_dict") or decoder
 
 
 def _first_copy(paths: Collection[str], patterns: tuple[str, ...]) -> list[str]:

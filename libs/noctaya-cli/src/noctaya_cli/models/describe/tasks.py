@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from noctaya_api.v1alpha1.task import Task
+from noctaya_core.engine.description import Format
 from noctaya_service.weights.listing import ModelListing
 
 from noctaya_cli.models.describe.architectures import Architecture
@@ -17,6 +18,7 @@ _NAMES: Final = {
 _GENERATOR: Final = re.compile(r"ForCausalLM|LMHeadModel|Generation$|Chat(?:GLM)?Model$")
 _SCORER: Final = re.compile(r"For(?:SequenceClassification|Ranking)$")
 _BACKBONE: Final = re.compile(r"(?<!Reward)Model$|ForMaskedLM$|ForRetrieval$|Col(?:BERT|Qwen)")
+_OTHER_HEAD: Final = re.compile(r"Classification$|ForQuestionAnswering$|RewardModel$")
 _PLAIN_FILE_NAME: Final = re.compile(r"(?:ggml-)?model\b", re.IGNORECASE)
 _CLASSIFIER_TENSORS: Final = ("cls.weight", "cls.output.weight")
 
@@ -37,7 +39,8 @@ def checkpoint_task(
     named = _named_task(name)
     if _SCORER.search(class_name):
         verdict = _scorer(config.count("num_labels") or len(config.section("id2label")), named)
-        return Verdict(None, note="it is a reward model") if "reward" in name.lower() else verdict
+        is_reward = "reward" in name.lower()
+        return Verdict(None, is_certain=True, note="it is a reward model") if is_reward else verdict
     if architecture.task:
         return Verdict(architecture.task, is_certain=True)
     if listing.sentence_config.get("model_type") == "CrossEncoder":
@@ -46,6 +49,18 @@ def checkpoint_task(
     if pools or (architecture.is_encoder and _BACKBONE.search(class_name) and named is not Task.RERANK):
         return Verdict(Task.EMBED, is_certain=named is not Task.RERANK)
     return _by_name(named) if named else _by_class(listing, config, class_name)
+
+
+def is_language_model(config: Settings, verdict: Verdict, stored: Format) -> bool:
+    """Tell whether a checkpoint may work with text. `config` includes the settings of its language model."""
+    if verdict.task is Task.GENERATE or (verdict.task and verdict.is_certain):
+        return True
+    if "conv_dim" in config:  # wav2vec 2.0 and its kin, whose vocabulary is only one of letters
+        return False
+    if "vocab_size" in config:
+        return True
+    reads_images = "num_channels" in config or "pretrained_cfg" in config
+    return not (reads_images or (stored is Format.ONNX and "architectures" not in config))
 
 
 def gguf_task(
@@ -83,16 +98,17 @@ def _by_class(listing: ModelListing, config: Settings, class_name: str) -> Verdi
     chats = "AutoModelForCausalLM" in config.section("auto_map") or (is_multimodal and listing.chat_template)
     if not listing.config or (chats and "For" not in class_name):
         return Verdict(Task.GENERATE)
-    if _BACKBONE.search(class_name):
+    if _BACKBONE.search(class_name) and not config.get("is_encoder_decoder"):
         return Verdict(Task.EMBED)
-    return Verdict(None, note=f"the task of the architecture {class_name or 'in config.json'} is unknown")
+    note = f"the task of the architecture {class_name or 'in config.json'} is unknown"
+    return Verdict(None, is_certain=bool(_OTHER_HEAD.search(class_name)), note=note)
 
 
 def _scorer(labels: int, named: Task | None) -> Verdict:
     """A model with a classifier of so many labels; 0 if they are not stated."""
     if labels <= 1 or named is Task.RERANK:
         return Verdict(Task.RERANK, is_certain=labels == 1 or (not labels and named is Task.RERANK))
-    return Verdict(None, note=f"it is a classifier with {labels} labels, not a reranker")
+    return Verdict(None, is_certain=True, note=f"it is a classifier with {labels} labels, not a reranker")
 
 
 def _by_name(task: Task) -> Verdict:
