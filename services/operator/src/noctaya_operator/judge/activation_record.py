@@ -130,10 +130,10 @@ def _at_zero(record: ActivationRecord, facts: ActivationFacts, now: datetime) ->
     if outcome is ActivationOutcome.IN_PROGRESS:
         outcome = ActivationOutcome.FAILED
         if record.started is not None and record.message is None:
-            called_off = {"message": CALLED_OFF, "called_off": True}
-            record = record.model_copy(
-                update={"message": STOPPED_WHILE_LOADING} if facts.has_failed else called_off
-            )
+            if facts.has_failed:
+                record = record.model_copy(update={"message": STOPPED_WHILE_LOADING})
+            else:
+                record = record.model_copy(update={"message": CALLED_OFF, "called_off": True})
     return record.model_copy(update={"ended": timestamp(now), "outcome": outcome})
 
 
