@@ -15,7 +15,9 @@ from noctaya_api.gateway_services import (
 )
 from noctaya_api.v1alpha1 import InferenceRuntime
 from noctaya_api.v1alpha1.inference_runtime import Family
+from noctaya_cli.local.facts.facts import GatewayFacts
 from noctaya_cli.local.judge.trouble import find_trouble
+from noctaya_cli.local.observe.observer import facts_of
 from noctaya_cli.local.plan.planning import plan_probes
 from noctaya_cli.local.plan.probes import Probe, Probes
 from noctaya_cli.local.plan.service_plan import ContainerPlan
@@ -24,6 +26,8 @@ from noctaya_cli.local.replicas.probing import ProbeTimedOut
 from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.manifests.runtimes import runtime_manifest
 from noctaya_kit.simulation.fakes import FakeMachine
+
+from .look.facts import facts_with
 
 pytestmark = pytest.mark.looptime
 EXAMPLE = plan_probes(InferenceRuntime.model_validate(runtime_manifest(Family.LLAMACPP)))
@@ -79,7 +83,7 @@ class Engine(FakeMachine):
         return self.clock() - began if ended else math.inf
 
     def reason(self, stats: ListedService = IDLE) -> str | None:
-        trouble = find_trouble([self.replica], stats, None)
+        trouble = find_trouble(facts_with(facts_of(self.replica), gateway=GatewayFacts(stats=stats)))
         return trouble and trouble.reason
 
 

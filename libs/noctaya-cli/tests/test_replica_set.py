@@ -70,7 +70,7 @@ async def test_scale_in_takes_idle_replicas_then_few_and_short_answers_and_the_l
         ListedReplica(address=f"127.0.0.1:{port}", requests=requests, oldest_seconds=seconds)
         for port, (requests, seconds) in enumerate([(0, 0), (1, 2), (5, 1), (1, 90)], 1)
     ]
-    replicas.judge(ListedService(namespace="", name="svc", state=ServiceState.READY, replicas=listed), now=0)
+    replicas.note_answers(ListedService(namespace="", name="svc", state=ServiceState.READY, replicas=listed))
     for staying in ([2, 3, 4], [3, 4], [4]):
         replicas.scale(len(staying))
         assert [replica.port for replica in replicas.live] == staying
@@ -172,28 +172,16 @@ def test_whatever_happens_the_wanted_replicas_are_kept_and_nothing_is_left(
 
 
 @pytest.mark.looptime
-async def test_a_failing_replica_stops_first_and_is_replaced_only_while_another_answers() -> None:
-    def judge(*ports: int, seconds: int = 60, answered_at: float = 995) -> list[int]:
-        failing = [FailingReplica(address=f"127.0.0.1:{port}", errors=9, seconds=seconds) for port in ports]
-        stats = ListedService(
-            namespace="", name="svc", state=ServiceState.READY, failing=failing, answered_at=answered_at
-        )
-        if outdone := replicas.judge(stats, now=1000):
-            outdone.stop()
-        return [replica.port for replica in replicas.live]
-
+async def test_a_failing_replica_stops_first() -> None:
     machine = FakeMachine()
     replicas = replica_set(machine, CountingPorts())
-    replicas.scale(4)
+    replicas.scale(3)
     await asyncio.sleep(0.01)
     for child in machine.children:
         child.healthy = True
     await asyncio.sleep(0.3)
-    assert judge(1, 2, 3, 4) == judge(1, seconds=59) == judge(1, answered_at=900) == [1, 2, 3, 4]
-    assert judge(1, 2) == judge(2) == [2, 3, 4]
-    replicas.scale(4)
-    await asyncio.sleep(30)
-    assert judge(2) == [2, 3, 4, 5]  # the successor is not ready yet
+    failing = [FailingReplica(address="127.0.0.1:2", errors=9, seconds=60)]
+    replicas.note_answers(ListedService(namespace="", name="svc", state=ServiceState.READY, failing=failing))
     replicas.scale(2)
-    assert judge() == [3, 4]
+    assert [replica.port for replica in replicas.live] == [1, 3]
     await replicas.close()

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import httpx
 import pytest
-from noctaya_cli.local.directory.gateway_files import asleep_notice
+from noctaya_cli.local.decide.notices import asleep_notice
 from noctaya_cli.local.plan.scaling_policy import Scaling, ScalingPolicy
 from noctaya_cli.local.scaling.overrides import OverrideClock
 from noctaya_cli.main import app
@@ -63,7 +63,7 @@ async def test_windows_follow_a_wall_clock_that_jumps_in_both_directions() -> No
     windows = parse_schedules(load_manifests([EXAMPLE]).services[0].spec.scaling.schedules)
     now, changes = datetime(2027, 1, 4, 6, tzinfo=UTC), list[Override]()
     clock: OverrideClock = OverrideClock(
-        windows, keep=lambda: None, changed=lambda _: changes.append(clock.override), now=lambda: now
+        windows, keep=lambda: None, changed=lambda: changes.append(clock.override), now=lambda: now
     )
     following = asyncio.create_task(clock.run())
     for hour in (7, 8, 21, 20):

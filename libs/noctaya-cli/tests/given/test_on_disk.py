@@ -349,7 +349,7 @@ async def test_an_unload_cuts_no_answer_and_restarts_no_kept_model(host: Host, m
         replicas=replicas,
         timeout=lambda: 0,
         activity=activity,
-        changed=lambda: None,
+        changed=AsyncMock(),
         minimum=lambda: minimum,
     )
     stopping = asyncio.create_task(stopper.run())

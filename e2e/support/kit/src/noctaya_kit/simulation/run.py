@@ -195,7 +195,7 @@ class Model:
         if len(self.replicas.live) > 1:
             listed = tuple(ListedReplica(address=at, requests=count) for at, count in self._running.items())
             stats = ListedService(namespace="", name=self.name, state=ServiceState.READY, replicas=listed)
-            self.replicas.judge(stats, now=now())
+            self.replicas.note_answers(stats)
 
     def activity(self) -> Activity:
         drain = self.notice and self.notice.drain

@@ -1,22 +1,15 @@
-"""The files by which one service of a run talks to the gateway, and the notices in them."""
+"""The files by which one service of a run talks to the gateway."""
 
 import json
 import time
 import uuid
 from collections.abc import Callable
-from datetime import datetime, timedelta
 from pathlib import Path
 
-from noctaya_api import names
-from noctaya_api.keep import time_text
 from noctaya_api.messages.probe import FILE_SUFFIX, ProbeNotice
-from noctaya_api.v1alpha1.llmservice_status import PrewarmState, PrewarmStatus
-from noctaya_core.scaling.override import Override
 
 from noctaya_cli.local.directory.machine import ControlFile
 from noctaya_cli.local.plan.gateway_plan import endpoints_file, failure_file, notice_file, running_file
-
-FILES_INCOMPLETE = "the model's files are missing or incomplete; `noctaya status` says which"
 
 
 class GatewayFiles:
@@ -82,49 +75,3 @@ class GatewayFiles:
         """Write what a full disk has refused."""
         for file in self._all:
             file.retry()
-
-
-def asleep_notice(override: Override) -> str:
-    """Empty unless the service is kept asleep."""
-    if not override.asleep:
-        return ""
-    return _notice(override.asleep_message, override.asleep_until, state=names.NOTICE_ASLEEP)
-
-
-def prewarm_notice(prewarm: PrewarmStatus | None, now: datetime) -> str:
-    """Empty unless the weights are missing."""
-    if prewarm is None or prewarm.state is PrewarmState.COMPLETE:
-        return ""
-    if prewarm.state is PrewarmState.FAILED:
-        return _notice(prewarm_failure(prewarm), None, state=names.NOTICE_FAILED)
-    ready_at = None if prewarm.eta_seconds is None else now + timedelta(seconds=prewarm.eta_seconds)
-    return _notice("the weights of the model are being downloaded", ready_at)
-
-
-def files_notice(*, holds: bool, is_hopeless: bool) -> str:
-    """Empty unless the model's own files are being replaced. Clients are not told their paths."""
-    if is_hopeless:
-        return _notice(FILES_INCOMPLETE, None, state=names.NOTICE_FAILED)
-    return _notice("the model's files are being replaced", None) if holds else ""
-
-
-def refusal(override: Override, prewarm: PrewarmStatus | None, *, deadline: datetime) -> str:
-    """Why a request that is held until `deadline` will get no replica; empty if it may."""
-    until = override.asleep_until
-    if override.asleep and (until is None or until > deadline):
-        return override.asleep_message
-    if prewarm is not None and prewarm.state is PrewarmState.FAILED:
-        return prewarm_failure(prewarm)
-    return ""
-
-
-def prewarm_failure(prewarm: PrewarmStatus) -> str:
-    """Why a download has failed, as a sentence."""
-    return f"the download failed: {prewarm.message or prewarm.reason or 'no reason is known'}"
-
-
-def _notice(message: str, ready_at: datetime | None, **fields: str) -> str:
-    fields["message"] = message
-    if ready_at is not None:
-        fields["readyAt"] = time_text(ready_at)
-    return json.dumps(fields)

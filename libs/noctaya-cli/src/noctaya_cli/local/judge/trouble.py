@@ -9,10 +9,9 @@ from noctaya_core.examination import Standing
 from noctaya_core.replacement import UNANSWERED_AFTER, describe_case, reason_of
 
 from noctaya_cli.local.facts.ending import describe_ending
+from noctaya_cli.local.facts.facts import Facts, ReplicaFacts
 from noctaya_cli.local.facts.failure import Failure
-from noctaya_cli.local.plan.ports import LOOPBACK
-from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
-from noctaya_cli.views.remedies import REPLICA_FAILED, RUN_UNRESPONSIVE
+from noctaya_cli.views.remedies import INCOMPLETE_FILES, REPLICA_FAILED, RUN_UNRESPONSIVE
 from noctaya_cli.views.waterfall import age
 
 
@@ -34,37 +33,41 @@ class Trouble:
         }
 
 
-def gateway_trouble(silent_seconds: float) -> Trouble | None:
-    """The trouble of every service whose gateway has not answered for so long."""
-    if silent_seconds < UNRESPONSIVE_AFTER:
-        return None
-    return Trouble(RUN_UNRESPONSIVE, "the process that takes requests does not answer")
+def find_trouble(facts: Facts) -> Trouble | None:
+    """Find the worst that is wrong with the model's files, the gateway or the replicas."""
+    stats = facts.gateway.stats
+    if facts.files.problem:
+        return Trouble(INCOMPLETE_FILES, facts.files.problem)
+    if facts.gateway.silent_seconds >= UNRESPONSIVE_AFTER:
+        return Trouble(RUN_UNRESPONSIVE, "the process that takes requests does not answer")
+    return (
+        _unresponsive_engine(facts.replicas, stats)
+        or _failed_test_request(facts.live)
+        or _silence(stats)
+        or (_server_errors(facts.ready, stats) if facts.ready else _failed_start(facts.live, facts.failure))
+    )
 
 
-def find_trouble(
-    replicas: Sequence[Replica], stats: ListedService | None, failure: Failure | None
-) -> Trouble | None:
-    """The worst that is wrong; `replicas` are all that are not gone, and `failure` is the last one."""
+def _unresponsive_engine(replicas: Sequence[ReplicaFacts], stats: ListedService | None) -> Trouble | None:
     for replica in replicas:
         if why := replica.unresponsive or _unanswered_probes(replica, stats):
             return Trouble(ObservationReason.ENGINE_UNRESPONSIVE, f"{replica.name} does not answer: {why}")
-    live = [replica for replica in replicas if not replica.stopping]
-    if trouble := _failed_test_request(live) or _silence(stats):
-        return trouble
-    if ready := [replica for replica in live if replica.phase is ReplicaPhase.READY]:
-        return _server_errors(ready, stats)
+    return None
+
+
+def _failed_start(live: Sequence[ReplicaFacts], failure: Failure | None) -> Trouble | None:
     how = "" if failure is None else f"{failure.replica}: {describe_ending(failure.ending)}"
     for replica in live:
-        if replica.phase is ReplicaPhase.BACKOFF or replica.crash_looping:
+        if replica.is_backing_off or replica.is_crash_looping:
             return Trouble(REPLICA_FAILED, how or replica.name)
     if not live and failure is not None and failure.of_start:
         return Trouble(ObservationReason.START_FAILED, how)
     return None
 
 
-def _unanswered_probes(replica: Replica, stats: ListedService | None) -> str:
+def _unanswered_probes(replica: ReplicaFacts, stats: ListedService | None) -> str:
     """The gateway probes more often than the run, and so notices first."""
-    if stats is not None and replica.phase is ReplicaPhase.READY:
+    if stats is not None and replica.is_ready:
         is_busy = any(each.requests for each in stats.replicas if each.address == replica.address)
         limit = max(UNRESPONSIVE_AFTER, replica.busy_limit if is_busy else 0)
         for each in stats.unresponsive:
@@ -73,16 +76,16 @@ def _unanswered_probes(replica: Replica, stats: ListedService | None) -> str:
     return ""
 
 
-def _server_errors(ready: Sequence[Replica], stats: ListedService | None) -> Trouble | None:
+def _server_errors(ready: Sequence[ReplicaFacts], stats: ListedService | None) -> Trouble | None:
     failing = {each.address: each for each in stats.failing if each.lasting} if stats is not None else {}
     for replica in ready:
-        if (errors := failing.get(f"{LOOPBACK}:{replica.port}")) is not None:
+        if (errors := failing.get(replica.address)) is not None:
             message = f"{replica.name} answers every request with a server error ({errors.status})"
             return Trouble(ObservationReason.REQUESTS_FAILING, message)
     return None
 
 
-def _failed_test_request(live: Sequence[Replica]) -> Trouble | None:
+def _failed_test_request(live: Sequence[ReplicaFacts]) -> Trouble | None:
     for replica in live:
         if (case := replica.case) is not None and case.standing is not Standing.ASKED:
             service = replica.name.rpartition("-")[0]

@@ -14,11 +14,9 @@ from typing import Final
 
 from noctaya_service.process.threads import in_daemon_thread
 
-from noctaya_cli.local.directory.gateway_files import FILES_INCOMPLETE, files_notice
-from noctaya_cli.local.judge.trouble import Trouble
+from noctaya_cli.local.facts.facts import AWAITS_FILES
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
-from noctaya_cli.local.report.status import Phase
 from noctaya_cli.models.on_disk.model_files import (
     ModelFiles,
     is_mapped,
@@ -28,7 +26,6 @@ from noctaya_cli.models.on_disk.model_files import (
     what_is_lacking,
 )
 from noctaya_cli.models.on_disk.mounts import BRIEF_SECONDS, await_files
-from noctaya_cli.views.remedies import INCOMPLETE_FILES
 
 INTERVAL: Final = 0.1
 SLOW_INTERVAL: Final = 0.5
@@ -37,7 +34,6 @@ SETTLE_TIME: Final = 2.0
 """Seconds for which new files must be unchanged before they are read."""
 MAX_WAIT: Final = 15.0
 """Seconds without a write after which requests no longer wait for incomplete files."""
-WAITING: Final = "the model's files have changed, and it starts once they are complete"
 
 
 class FileWatch:
@@ -77,28 +73,6 @@ class FileWatch:
         self._digests: dict[Path, bytes] = {}
         """Of the mapped weights, as they were in the version `_sampled`."""
 
-    @property
-    def phase(self) -> tuple[Phase, str] | None:
-        """The service's phase and its reason during a hold."""
-        if not self.holds:
-            return None
-        return (Phase.DEGRADED, self.problem) if self.problem else (Phase.PENDING, WAITING)
-
-    @property
-    def trouble(self) -> Trouble | None:
-        """The `problem` as a condition of the service."""
-        return Trouble(INCOMPLETE_FILES, self.problem) if self.problem else None
-
-    @property
-    def notice(self) -> str:
-        """The notice for the gateway during a hold."""
-        return files_notice(holds=self.holds, is_hopeless=bool(self.problem))
-
-    @property
-    def refusal(self) -> str:
-        """Why the requests that wait get no answer; empty if they may."""
-        return FILES_INCOMPLETE if self.problem else ""
-
     def await_adapters(self, *, are_coming: bool) -> None:
         """Delay a start while they are coming. No replica is stopped for that."""
         awaits = are_coming and not self._replicas()
@@ -124,7 +98,7 @@ class FileWatch:
                 if found == planned:
                     return
                 if is_stopping():
-                    raise OSError(WAITING)
+                    raise OSError(AWAITS_FILES)
                 await asyncio.sleep(INTERVAL)
 
     async def look(self) -> None:

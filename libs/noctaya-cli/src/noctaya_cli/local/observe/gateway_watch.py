@@ -4,19 +4,16 @@ import asyncio
 import contextlib
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from noctaya_api.gateway_activations import ListedSwap
 from noctaya_api.gateway_services import ListedService, ListedStandby
 from noctaya_api.messages.standby import SupervisorState
 
-from noctaya_cli.local.facts.failure import Failure
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.journal.events import EventKind, EventLog
 from noctaya_cli.local.journal.timeline import TimelineRecorder
-from noctaya_cli.local.judge.trouble import Trouble, find_trouble, gateway_trouble
 from noctaya_cli.local.replicas.freeze import Signs, read_load
-from noctaya_cli.local.replicas.replica import Replica
 from noctaya_cli.views.gateway_problems import failed_fallback
 
 STATS_INTERVAL = 0.5
@@ -71,12 +68,6 @@ class GatewayWatch:
         """False if the last supervisor was waiting for its device, so that its engine is not to blame."""
         return self._standby.state != SupervisorState.WAITING
 
-    @property
-    def is_asleep(self) -> bool:
-        """Whether the engine of its resident is on standby, or waits for its device."""
-        standby = self.standby
-        return standby is not None and standby.state in {SupervisorState.STANDBY, SupervisorState.WAITING}
-
     def signs(self, *, drains: Callable[[], bool]) -> Signs:
         """What shows whether its engines are frozen. `drains` returns whether a stop or a turn goes on."""
         return Signs(
@@ -85,10 +76,6 @@ class GatewayWatch:
             last_output=self._last_output,
             stop_waits=lambda: self._gateway.stopping or drains(),
         )
-
-    def trouble(self, replicas: Sequence[Replica], failure: Failure | None) -> Trouble | None:
-        """The worst that is wrong with the gateway or these replicas."""
-        return gateway_trouble(self._gateway.slow_seconds) or find_trouble(replicas, self.stats, failure)
 
     def activated(self) -> None:
         """Demand has woken the service, so the gateway has new moments."""

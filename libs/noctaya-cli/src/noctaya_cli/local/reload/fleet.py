@@ -342,7 +342,7 @@ class Fleet:
             if may_end_rollout or slot.service.keep != self._keeps.get(slot.name):
                 self._slot_changed()
         if event.kind in {EventKind.REPLICA_STARTING, EventKind.REPLICA_EXITED}:
-            # Not at once: the service is in the middle of changing its replicas.
+            # Not at once: the check may give the slot new orders, and this event may come from its look.
             asyncio.get_running_loop().call_soon(self._check_weights, event.service)
         if event.kind is EventKind.REPLICA_EXITED and self._stopping:
             asyncio.get_running_loop().call_soon(self._refuse_hopeless, event.service)
@@ -351,7 +351,8 @@ class Fleet:
         """Fetch lost weights again. A ready engine has loaded them, and is not stopped for that."""
         if self._stopping or (slot := self._slots.get(name)) is None:
             return
-        if (weights := slot.service.plan.weights) is not None and not slot.status().ready:
+        is_loaded = any(each.was_ready and each.pid is not None for each in slot.service.replicas.live)
+        if (weights := slot.service.plan.weights) is not None and not is_loaded:
             self._downloads.check(weights)
 
     def _download_changed(self) -> None:

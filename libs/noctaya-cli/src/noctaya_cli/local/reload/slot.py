@@ -83,6 +83,7 @@ class Slot:
         """The version of its files that is served. A plan may have caught them in the middle of a copy."""
         self._url = url
         self._host = host
+        self._has_adapter_news = False
         self._state = SlotState()
         self._download_log = DownloadLog(plan.name, host.events, retries=host.retries)
         self._start_service(plan)
@@ -173,9 +174,16 @@ class Slot:
         self._review()
 
     def _adapters_changed(self) -> None:
-        if self._state.goal is not Goal.STOP:
+        self._has_adapter_news = True
+        self.service.wake()
+
+    def _take_part_in_look(self) -> None:
+        has_news, self._has_adapter_news = self._has_adapter_news, False
+        if has_news and self._state.goal is not Goal.STOP:
             self.follow()
             self._host.changed()
+        else:
+            self._review()
 
     def accept_files(self, files: ModelFiles) -> None:
         """Serve this version of its files from now on."""
@@ -197,8 +205,7 @@ class Slot:
         good = self.update.last_good
         self.update.review(self.service)
         if self.variants.directories and _adapters_of(good) != _adapters_of(self.update.last_good):
-            # The former folders may go. Not at once: the service may be changing its replicas.
-            asyncio.get_running_loop().call_soon(self._adapters_changed)
+            self._adapters_changed()  # the former folders may go
         if self.update.is_rolled_back != was_rolled_back:
             self._choose_again()
         elif self.update.way_back != way_back:
@@ -299,7 +306,7 @@ class Slot:
 
     def _start_service(self, plan: ServicePlan) -> None:
         self.service = self._host.make_service(plan, self._url)
-        self.service.observer = self._review
+        self.service.review = self._take_part_in_look
         self._files = plan.files
         self.follow()
         self.service.prepare()

@@ -95,6 +95,8 @@ class ReplicaHost:
     drained: Callable[[str], Awaitable[None]]
     emit: Callable[[EventKind, str, Mapping[str, object]], None]
     doomed: Callable[[str, str, float], None]
+    heard: Callable[[], Awaitable[None]] | None = None
+    """Returns when the service has acted on `emit` and `doomed`. It may have stopped the replica for them."""
     signs: Signs | None = None
     has_demand: Callable[[], bool] = lambda: False
     has_answered: Callable[[float], Awaitable[bool]] | None = None
@@ -478,12 +480,13 @@ class Replica:
         self.ending = ending
         reason = describe_ending(ending)
         self._emit(EventKind.REPLICA_EXITED, reason=reason, restarts=self.restarts, ran_seconds=round(ran, 3))
-        if self.stopping:  # by a subscriber of that event
+        await self._until_heard()
+        if self.stopping:  # by the service, which has a better remedy than a restart
             return
-        if self._hopeless:
-            self._host.doomed(self.name, reason, delay)
-        elif self.crash_looping:
-            self._host.doomed(self.name, describe_crash_loop(ending, count=self.restarts), delay)
+        if self._hopeless or self.crash_looping:
+            why = reason if self._hopeless else describe_crash_loop(ending, count=self.restarts)
+            self._host.doomed(self.name, why, delay)
+            await self._until_heard()
         if delay <= 0:
             return
         self._become(ReplicaPhase.BACKOFF)
@@ -491,6 +494,10 @@ class Replica:
         stopped = asyncio.ensure_future(self._stop.wait())
         await asyncio.wait({stopped}, timeout=delay)
         stopped.cancel()
+
+    async def _until_heard(self) -> None:
+        if self._host.heard is not None:
+            await self._host.heard()
 
     def _health_changed(self, health: Health) -> None:
         if self.stopping or health.failure is not None:

@@ -138,19 +138,11 @@ class ReplicaSet:
         for replica in replicas:
             replica.stop(drain=0)
 
-    def judge(self, stats: ListedService, *, now: float) -> Replica | None:
-        """Note what the replicas answer, and return one to replace because it fails while another works.
-
-        `now` is Unix time.
-        """
+    def note_answers(self, stats: ListedService) -> None:
+        """Note what each replica answers, and which only fail. The order of a scale-in depends on both."""
         self._listed = stats.replicas
-        at = {replica.address: replica for replica in self.live}
-        self._failing = {at[each.address] for each in stats.failing if each.lasting and each.address in at}
-        overdue = [at[address] for address in stats.replicas_to_replace(now) if address in at]
-        # The last replacement must be over first.
-        if overdue and len(self._failing) < self.ready == len(self._running):
-            return overdue[0]
-        return None
+        failing = {each.address for each in stats.failing if each.lasting}
+        self._failing = {replica for replica in self.live if replica.address in failing}
 
     def stop_all(self, *, drain: float) -> None:
         """Stop the live replicas. Their running answers get `drain` seconds, whatever the plan says."""

@@ -15,7 +15,6 @@ from noctaya_api.duration import format_duration, format_duration_ns
 from noctaya_api.gateway_services import ListedService, ListedStandby
 from noctaya_api.keep import Keep, time_text
 from noctaya_api.messages.model_description import NO_DESCRIPTION
-from noctaya_api.messages.standby import SupervisorState
 from noctaya_api.v1alpha1.llmservice_schedule import ScheduleStatus
 from noctaya_api.v1alpha1.llmservice_status import (
     ActivationOutcome,
@@ -36,7 +35,6 @@ from noctaya_service.demand.need import LOAD
 from pydantic.alias_generators import to_camel
 
 from noctaya_cli.fit.size import Size
-from noctaya_cli.local.directory.gateway_files import prewarm_failure
 from noctaya_cli.local.directory.runs import Needs, RunningService
 from noctaya_cli.local.facts.ending import describe_ending, exit_code_of
 from noctaya_cli.local.facts.failure import Failure
@@ -44,7 +42,6 @@ from noctaya_cli.local.journal.events import Event, EventKind
 from noctaya_cli.local.journal.timeline import Activation, Mark
 from noctaya_cli.local.judge.trouble import Trouble
 from noctaya_cli.local.plan.service_plan import EndpointPlan, ServicePlan
-from noctaya_cli.local.replicas.replica import Replica, ReplicaPhase
 from noctaya_cli.local.report.sentences import describe
 from noctaya_cli.text.flags import public_flags
 from noctaya_cli.text.notes import shortage_annotation
@@ -58,10 +55,8 @@ __all__ = [
     "Phase",
     "ServiceStatus",
     "VariantFields",
-    "classify_phase",
     "failure_fields",
     "object_of",
-    "prewarm_phase",
     "record_of",
     "variant_fields",
 ]
@@ -69,12 +64,6 @@ __all__ = [
 _WARNINGS = frozenset(
     {EventKind.WARNING, EventKind.REPLICA_EXITED, EventKind.REPLICA_UNREADY, EventKind.ENGINE_REPLACED}
 )
-_RESIDENT_PHASES: dict[str, Phase] = {
-    SupervisorState.AWAKE: Phase.READY,
-    SupervisorState.DRAINING: Phase.READY,
-    SupervisorState.STARTING: Phase.LOADING,
-}
-"""In its supervisor's other states, a resident is on standby."""
 
 
 class VariantFields(NamedTuple):
@@ -202,38 +191,6 @@ class ServiceStatus:
                 if (sentence := describe(event))
             ),
         )
-
-
-def prewarm_phase(prewarm: PrewarmStatus | None) -> tuple[Phase, str] | None:
-    """Phase and reason of a service whose weights are missing; None if they are not."""
-    if prewarm is None or prewarm.state is PrewarmState.COMPLETE:
-        return None
-    if prewarm.state is PrewarmState.FAILED:
-        return Phase.DEGRADED, prewarm_failure(prewarm)
-    return Phase.PREWARMING, ""
-
-
-def classify_phase(
-    replicas: list[Replica],
-    *,
-    minimum: int,
-    trouble: Trouble | None = None,
-    failure: Failure | None = None,
-    standby: ListedStandby | None = None,
-) -> tuple[Phase, str]:
-    """Phase and, when there is something to say, why. `replicas` are the live ones.
-
-    `standby` is what the supervisor says, and None for a service that has none.
-    """
-    if trouble is not None:
-        return Phase.DEGRADED, trouble.message if trouble.stalls or failure is None else failure.message()
-    state = SupervisorState.AWAKE if standby is None else standby.state
-    waits = standby.message if standby is not None and state == SupervisorState.WAITING else ""
-    if any(replica.phase is ReplicaPhase.READY for replica in replicas):
-        return _RESIDENT_PHASES.get(state, Phase.STANDBY), waits
-    if replicas:
-        return Phase.PENDING if waits else Phase.LOADING, waits
-    return (Phase.SCALED_TO_ZERO, "") if minimum == 0 else (Phase.PENDING, "")
 
 
 def object_of(status: ServiceStatus) -> dict[str, Any]:

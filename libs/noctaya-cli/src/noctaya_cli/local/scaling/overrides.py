@@ -12,7 +12,7 @@ from typing import Final
 from noctaya_api.keep import Keep
 from noctaya_api.messages.turns import Activity
 from noctaya_api.v1alpha1.llmservice_status import StopState
-from noctaya_core.scaling.override import Override, override_at
+from noctaya_core.scaling.override import override_at
 from noctaya_core.scaling.schedules import Window
 from noctaya_core.turns import Turn
 from noctaya_core.turns.messages import turn_id, yielding_notice
@@ -28,7 +28,7 @@ INTERVAL: Final = 0.2
 
 
 class OverrideClock:
-    """Calls `changed` with the former override whenever a window or a keep starts or ends.
+    """Calls `changed` whenever a window or a keep starts or ends.
 
     `keep` returns what is asked for now, expired or not.
     """
@@ -38,7 +38,7 @@ class OverrideClock:
         windows: Sequence[Window],
         *,
         keep: Callable[[], Keep | None],
-        changed: Callable[[Override], None],
+        changed: Callable[[], None],
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
         self._windows = windows
@@ -62,7 +62,7 @@ class OverrideClock:
         before, self._windows, self._computed_at = self.override, windows, self._now()
         self.override = override_at(windows, self._keep(), self._computed_at)
         if (self.override.keep, self.override.agenda.message) != (before.keep, before.agenda.message):
-            self._changed(before)
+            self._changed()
 
 
 class Stopper:
@@ -74,7 +74,7 @@ class Stopper:
         replicas: those to stop.
         timeout: returns the seconds that running answers get.
         activity: returns the requests of each service; None if the gateway does not answer.
-        changed: called whenever `state` or `notice` has changed.
+        changed: awaited whenever `state` or `notice` has changed, so that no step goes unseen.
         minimum: returns the replicas that run without demand.
     """
 
@@ -86,7 +86,7 @@ class Stopper:
         replicas: ReplicaSet,
         timeout: Callable[[], float],
         activity: Callable[[], Awaitable[Mapping[str, Activity] | None]],
-        changed: Callable[[], None],
+        changed: Callable[[], Awaitable[None]],
         minimum: Callable[[], int],
     ) -> None:
         self.state: StopState | None = None
@@ -131,7 +131,7 @@ class Stopper:
             asked = self._files.stop()
             expired = asked == NOW or (asked != UNLOAD and clock() - turn.since >= self._timeout())
             turn = replace(turn, drain=True, expired=expired)
-            self._become(StopState.DRAINING, yielding_notice(turn, clock(), addresses=()).text())
+            await self._become(StopState.DRAINING, yielding_notice(turn, clock(), addresses=()).text())
             report = await self._activity()
             activity = None if report is None else report.get(self._name)
             unknown = report is not None and activity is None  # the gateway has crashed, or lost the service
@@ -141,15 +141,15 @@ class Stopper:
 
     async def _stop(self) -> None:
         self._replicas.stop_all(drain=0)
-        self._become(StopState.STOPPING, self.notice)
+        await self._become(StopState.STOPPING, self.notice)
         while replicas := self._replicas.replicas:
             if self._files.stop() == NOW:
                 for replica in replicas:
                     replica.kill()
             await asyncio.sleep(STEP_INTERVAL)
-        self._become(None, "")
+        await self._become(None, "")
 
-    def _become(self, state: StopState | None, notice: str) -> None:
+    async def _become(self, state: StopState | None, notice: str) -> None:
         if (state, notice) != (self.state, self.notice):
             self.state, self.notice = state, notice
-            self._changed()
+            await self._changed()

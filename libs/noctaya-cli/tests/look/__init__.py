@@ -1,0 +1,1 @@
+"""One look at a service: its inbox, its judgment and its decision."""
