@@ -14,7 +14,7 @@ from noctaya_scenarios.chat import CHAT
 from noctaya_scenarios.company import LABEL, POLICIES, Rules, back_up, delete_namespace, restore
 from noctaya_scenarios.delivery import assert_engine_has, model, prewarmed
 from noctaya_scenarios.lab import Lab
-from noctaya_scenarios.offline import OfflineSite, printed
+from noctaya_scenarios.offline import GUIDES_MODEL, OfflineSite, printed
 from noctaya_scenarios.scene import READY_SECONDS, WAKE_SECONDS, Scene
 from noctaya_scenarios.turns import Turns
 from noctaya_scenarios.visitor import QUESTION, Visitor, visiting
@@ -40,10 +40,10 @@ def test_a_sleeping_model_names_each_broken_rule_and_answers_after_a_restore(lab
         scene.await_condition("Ready", "True", "ScaledToZero")
         assert_the_status_names_each_rule(scene, rules)
 
-        delete_and_restore(scene)
-        await_answer(scene, client, "chat")
+        delete_and_restore(scene, "chat")
+        await_answer(scene, client, "chat", gateway="chat")
         assert_engine_has(scene, model(1024))
-        with same_engines(scene, new_label="team"):
+        with same_engines(scene, "chat", new_label="team"):
             scene.change(commonMetadata={"labels": {"team": "search"}})
 
 
@@ -102,12 +102,12 @@ def test_the_bundle_and_the_guide_lead_to_two_replicas_under_all_rules(
         assert "NetworkPolicy" not in site.deploy()
         assert_two_replicas_answer(lab, scene, site)
         site.write_models(labels=LABELS | {"team": "search"})
-        with same_engines(scene, new_label="team"):
+        with same_engines(scene, GUIDES_MODEL, new_label="team"):
             site.deploy()
 
-        delete_and_restore(scene)
+        delete_and_restore(scene, GUIDES_MODEL)
         assert_two_replicas_answer(lab, scene, site)
-        assert "unchanged: chat" in site.deploy()
+        assert f"unchanged: {GUIDES_MODEL}" in site.deploy()
 
 
 def assert_deploy_names_each_rule(scene: Scene, site: OfflineSite, rules: Rules) -> None:
@@ -131,41 +131,43 @@ def assert_deploy_names_each_rule(scene: Scene, site: OfflineSite, rules: Rules)
 
 
 def assert_two_replicas_answer(lab: Lab, scene: Scene, site: OfflineSite) -> None:
-    scene.until(lambda: len(scene.ready_pods("backend")) == 2, within=READY_SECONDS, what="two replicas")
-    scene.await_condition("AutoscalingReady", "True", "ScaledObjectApplied")
+    scene.until(
+        lambda: len(scene.ready_pods("backend", GUIDES_MODEL)) == 2, within=READY_SECONDS, what="two replicas"
+    )
+    scene.await_condition("AutoscalingReady", "True", "ScaledObjectApplied", GUIDES_MODEL)
     with visiting(lab, "client", **{"client-access": "true"}) as client:
-        await_answer(scene, client, "models")
+        await_answer(scene, client, GUIDES_MODEL, gateway="models")
     assert site.run(f"{printed('noctaya chat ')} 2>/dev/null").strip()
 
 
-def await_answer(scene: Scene, client: Visitor, gateway: str) -> None:
+def await_answer(scene: Scene, client: Visitor, name: str, *, gateway: str) -> None:
     url = f"http://{gateway}.{scene.namespace}.svc{CHAT}"
     messages = [{"role": "user", "content": "Hello"}]
-    question = json.dumps(json.loads(QUESTION) | {"model": "chat", "messages": messages})
+    question = json.dumps(json.loads(QUESTION) | {"model": name, "messages": messages})
     scene.until(lambda: client.fetch(url, question).startswith("200 "), within=WAKE_SECONDS, what="an answer")
 
 
-def delete_and_restore(scene: Scene) -> None:
+def delete_and_restore(scene: Scene, name: str) -> None:
     backup = back_up(scene)
     assert {"LLMService", "HorizontalPodAutoscaler", "Pod"} <= {each["kind"] for each in backup}
     delete_namespace(scene)
     with timed("the restored service is ready"):
         restore(scene, backup)
-        scene.await_status(lambda status: condition_of(status, "Ready")[0] == "True")
+        scene.await_status(lambda status: condition_of(status, "Ready")[0] == "True", name)
 
 
 @contextmanager
-def same_engines(scene: Scene, *, new_label: str) -> Iterator[None]:
+def same_engines(scene: Scene, name: str, *, new_label: str) -> Iterator[None]:
     """Assert that the block's label reaches the engines' Deployment, and replaces none of its Pods."""
 
     def deployment(part: str) -> dict[str, dict[str, object]]:
-        return dict(scene.await_object("apps/v1/deployments", "chat")[part])
+        return dict(scene.await_object("apps/v1/deployments", name)[part])
 
-    template, engines = deployment("spec")["template"], scene.running_pods("backend")
+    template, engines = deployment("spec")["template"], scene.running_pods("backend", name)
     yield
     scene.until(lambda: new_label in deployment("metadata")["labels"], within=READY_SECONDS, what="the label")
     assert deployment("spec")["template"] == template
-    assert scene.running_pods("backend") == engines != []
+    assert scene.running_pods("backend", name) == engines != []
 
 
 def reinstall(lab: Lab, registry: str) -> None:

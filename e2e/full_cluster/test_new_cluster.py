@@ -253,7 +253,7 @@ def test_the_first_page_and_the_guide_to_many_models_work_as_printed(
     assert ANSWER.search(printed)
     phases = re.compile(r"^ +load ", re.MULTILINE)
     until(  # the operator records a start some time after its first answer
-        lambda: phases.search(printed) or phases.search(newcomer.run("noctaya explain chat")),
+        lambda: phases.search(printed) or phases.search(newcomer.run("noctaya explain smol")),
         every=5,
         what="explain shows the phases of the start",
     )
@@ -275,11 +275,11 @@ def test_the_page_for_a_gpu_machine_works_as_printed(lab: Lab, newcomer: Newcome
         until(lambda: lab.noctaya("doctor")[0] == 0, within=READY_SECONDS, every=5, what="the operator leads")
         assert "1 accelerator node" in newcomer.run(doctor)
         newcomer.follow([deploy, chat])
-        assert LLAMACPP_CUDA_IMAGE in newcomer.run("kubectl get deployment chat --output=wide")
+        assert LLAMACPP_CUDA_IMAGE in newcomer.run("kubectl get deployment smol --output=wide")
         assert ANSWER.search(newcomer.run(curl))
         newcomer.follow(exposing)
         assert newcomer.run(f"{curl} -w '%{{http_code}}'").endswith("401")
-        newcomer.run("kubectl delete llmservice/chat ingress/chat secret/chat-keys")
+        newcomer.run("kubectl delete llmservice/smol ingress/smol secret/smol-keys")
 
 
 def follow_the_guide_to_many_models(newcomer: Newcomer, deploy: str) -> None:
@@ -296,7 +296,7 @@ def follow_the_guide_to_many_models(newcomer: Newcomer, deploy: str) -> None:
     ask(newcomer, joined)
     left = newcomer.run(deploy)
     assert "drops --gateway models" in left
-    assert " is at http://chat.default.svc/v1" in left
+    assert " is at http://smol.default.svc/v1" in left
     ask(newcomer, left)
 
 

@@ -69,13 +69,13 @@ def test_the_models_file_serves_three_tasks_follows_edits_and_keeps_usage(
     command("add", embedder, "--name", "embed")
     command("add", str(ensure_model(RERANKER) / GGUF), "--name", "rerank")
     key = {"authorization": f"Bearer {command('keys', 'add', 'laptop').strip()}"}
-    endless = {"model": "chat", "prompt": "Once", "max_tokens": 8000, "ignore_eos": True, "stream": True}
+    endless = {"model": "qwen", "prompt": "Once", "max_tokens": 8000, "ignore_eos": True, "stream": True}
     endless["temperature"] = 0  # a sampled text may have characters at which `iter_lines` splits
 
     with serving(noctaya, tmp_path, "llama-server", hub=served.url) as client:
         assert client.post("/completions", json=endless).status_code == 401
         client.headers.update(key)
-        assert "Paris" in ask(client, "chat")
+        assert "Paris" in ask(client, "qwen")
         check_vectors(client, "embed")
         ranked = client.post("/rerank", json={"model": "rerank", "query": QUERY, "documents": DOCUMENTS})
         assert ranked.json()["results"][0]["index"] == 2
@@ -93,7 +93,7 @@ def test_the_models_file_serves_three_tasks_follows_edits_and_keeps_usage(
         starts = [
             each["service"] for each in json_lines(tmp_path / "events") if each["event"] == "process_started"
         ]
-        assert starts == ["chat", "embed", "rerank", "extra"]
+        assert starts == ["qwen", "embed", "rerank", "extra"]
 
     with serving(noctaya, tmp_path, "llama-server", hub=served.url) as client:
         client.headers.update(key)
@@ -101,7 +101,7 @@ def test_the_models_file_serves_three_tasks_follows_edits_and_keeps_usage(
     rows = csv.DictReader(command("usage", "--since", "7d", "-o", "csv").splitlines())
     by_key = (row for row in rows if (row["row"], row["key"]) == ("key", "laptop"))
     requests = {row["service"]: int(row["requests"]) for row in by_key}
-    assert requests == {"chat": 2, "embed": 2, "rerank": 1, "extra": 1}
+    assert requests == {"qwen": 2, "embed": 2, "rerank": 1, "extra": 1}
 
 
 def check_the_examples_liveness_probe(client: httpx.Client, home: Path) -> None:

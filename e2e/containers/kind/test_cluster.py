@@ -86,7 +86,7 @@ def test_the_first_page_works_as_printed(
 
     printed = installed.follow(FIRST_STEPS)
 
-    assert "chat is at http://chat.default.svc/v1" in printed
+    assert "smol is at http://smol.default.svc/v1" in printed
     assert ANSWER.search(printed)
 
 

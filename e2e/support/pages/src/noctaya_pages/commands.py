@@ -84,8 +84,8 @@ NOT_RUN: Final = {
 WITHOUT_CLUSTER: Final = ("pip install ", "noctaya run ", "curl ")
 """Beginnings of commands for a machine alone."""
 OUTPUT: Final = {
-    "kubectl get llmservices": r"\b(smollm2(-360m)?|chat) ",
-    "noctaya status": r"\b(smollm2(-360m)?|chat) ",
+    "kubectl get llmservices": r"\b(smollm2(-360m)?|smol) ",
+    "noctaya status": r"\b(smollm2(-360m)?|smol) ",
     "noctaya explain": r"[\w-]+/[\w-]+: ",
     "curl ": r"data: \[DONE\]",
 }

@@ -31,6 +31,7 @@ from noctaya_scenarios.newcomer import LLAMACPP_IMAGE
 
 GUIDE: Final = "docs/guides/offline.md"
 REGISTRY: Final = "registry.example.com"
+GUIDES_MODEL: Final = "qwen"
 
 
 def printed(beginning: str) -> str:
@@ -59,7 +60,7 @@ class OfflineSite:
             path, tag = reference.partition("/")[2].split(":")
             Layout(self._bundle / "images" / path).add(tag, [image.tar])
         (self._bundle / "weights").mkdir()
-        shutil.copyfile(ensure_model(weights.MODEL) / GGUF, self._bundle / "weights/chat.gguf")
+        shutil.copyfile(ensure_model(weights.MODEL) / GGUF, self._bundle / f"weights/{GUIDES_MODEL}.gguf")
 
     def carry_in(self) -> None:
         """Fill the registry, and install the command."""
@@ -72,7 +73,7 @@ class OfflineSite:
         """Write the guide's models file, with further fields for its model."""
         text = next(block.content for block in fences(GUIDE) if block.content.startswith("# models.yaml"))
         file = yaml.safe_load(text.replace(REGISTRY, self._registry))
-        file["models"]["chat"] |= fields
+        file["models"][GUIDES_MODEL] |= fields
         (self._bundle / "models.yaml").write_text(yaml.safe_dump(file))
 
     def deploy(self, options: str = "", *, code: int = 0) -> str:

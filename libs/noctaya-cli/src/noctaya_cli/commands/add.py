@@ -59,8 +59,8 @@ def add(  # noqa: PLR0917 - typer turns parameters into options
     Arguments after -- go to the engine. Without a source, list the models that are on this machine.
 
     \b
-    noctaya add hf://Qwen/Qwen3-8B-GGUF:Q4_K_M --name chat
-    noctaya add ./sql-lora --base chat --name sql
+    noctaya add hf://Qwen/Qwen3-8B-GGUF:Q4_K_M --name qwen
+    noctaya add ./sql-lora --base qwen --name sql
     noctaya add ollama://llama3.2:3b
     noctaya add --from-ollama
     noctaya add ./my-model.gguf --context 32k -- -ctk q8_0 -ctv q8_0
