@@ -82,8 +82,25 @@ def test_the_manifest_of_the_readme_is_complete(tmp_path: Path) -> None:
     assert result.exit_code == 0, result.output
     assert "LLMService/qwen: the engine serves qwen" in result.output
     assert "warning" not in result.output
-    _runtime, service = yaml.safe_load_all(manifest)
+    runtime, service = yaml.safe_load_all(manifest)
+    assert runtime["spec"]["lifecycle"]["preStopDrain"]
     assert service["spec"]["updatePolicy"] == "Rollback", "the README promises a rollback"
+
+
+def test_every_example_drains_and_leaves_llamacpp_a_thread_for_its_probe() -> None:
+    runtimes = {
+        file: each["spec"]
+        for folder in PROFILES
+        for file in (REPOSITORY / folder).glob("*.yaml")
+        for each in yaml.safe_load_all(file.read_text(encoding="utf-8"))
+        if each.get("kind") == "InferenceRuntime"
+    }
+    assert runtimes
+    for file, spec in runtimes.items():
+        assert spec["lifecycle"]["preStopDrain"], file
+        if "ggml-org/llama.cpp" in spec["container"]["image"]:
+            variables = {each["name"] for each in spec["container"].get("env", ())}
+            assert "LLAMA_ARG_THREADS_HTTP" in variables, file
 
 
 def test_there_is_an_example_of_each_kind() -> None:

@@ -10,6 +10,8 @@ spec:
   container:
     image: ghcr.io/ggml-org/llama.cpp:server-cuda-v1.0.0-b12359-b1b770d
     args: [--alias, "{{ .Service.Name }}", --host, 0.0.0.0, --port, "8000"]
+    env:
+      - {name: LLAMA_ARG_THREADS_HTTP, value: "256"}    # leaves a thread for the probes
     port: {containerPort: 8000}
   podTemplate:
     spec: {runtimeClassName: nvidia}    # remove it if your GPU Pods name no class

@@ -97,14 +97,14 @@ def test_copies_are_suggested_for_several_zones(
 
 
 def test_the_command_of_the_guide(api: Store, deploy: Deploy) -> None:
-    uri, *options = deploy_arguments("guides/gpu-nodes", "hf://")
+    uri, *options = deploy_arguments("guides/gpu-nodes", "hf://.* --cache-copies ")
     deploy(*options, uri=uri)
     assert specs(api)["chat"]["cache"]["maxCopies"] == 2
 
 
 def test_the_file_of_the_guide(api: Store, apply: Deploy) -> None:
     api.collections |= {NODES: [], NODE_POOLS: [node_pool("gpu", {TYPE: "g6.xlarge g5.xlarge"})]}
-    (models,) = pieces("gpu-nodes")
+    _, models = pieces("gpu-nodes")
     apply(models)
     assert specs(api)["chat"]["cache"]["maxCopies"] == 2
 

@@ -13,6 +13,7 @@ from .store import NODES, RUNTIMES, Store, specs
 
 DRA, INTEL = "/apis/resource.k8s.io/v1", {"gpu.intel.com/i915": "4"}
 WEIGHTS = 12 * GIB
+VULKAN = "ghcr.io/ggml-org/llama.cpp:server-vulkan-v1.0.0-b12359-b1b770d"
 
 
 @pytest.fixture
@@ -72,6 +73,24 @@ def test_an_integrated_gpu_takes_one_share_and_the_nodes_ram(api: Store, chat: D
 def test_an_integrated_gpu_has_no_more_than_the_nodes_ram(api: Store, chat: Deploy) -> None:
     offer(api, INTEL, ram="8Gi")
     assert "does not fit" in chat("--accelerator-memory=24Gi").stderr
+
+
+@pytest.mark.parametrize(
+    ("resources", "labels", "options", "expected"),
+    [
+        ({"amd.com/gpu": "1"}, {"amd.com/gpu.vram": "24G"}, [], "server-rocm"),
+        ({"amd.com/gpu": "1"}, {}, ["--accelerator-memory=24G"], "server-rocm"),
+        ({"amd.com/gpu": "1"}, {"amd.com/gpu.vram": "24G"}, [f"--image={VULKAN}"], "server-vulkan"),
+        ({"gpu.intel.com/i915": "1", "noctaya.io/gpu-memory": "22Gi"}, {}, [], "server-vulkan"),
+    ],
+)
+def test_a_card_of_amd_or_intel_gets_the_image_that_the_manual_names(
+    api: Store, chat: Deploy, *, resources: Object, labels: Object, options: list[str], expected: str
+) -> None:
+    offer(api, resources, labels)
+    chat(*options)
+    assert build(api) == expected
+    assert runtime(api)["accelerator"]["resourceName"] in resources
 
 
 def test_a_declared_intel_card_is_used_unasked_and_needs_little_ram(api: Store, chat: Deploy) -> None:

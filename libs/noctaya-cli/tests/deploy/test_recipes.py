@@ -45,6 +45,19 @@ def test_one_model_gets_four_gpus(api: Store, deploy: Deploy) -> None:
     assert engine_flags(api)["--tensor-parallel-size"] == "4"
 
 
+def test_a_model_gets_the_tainted_node_that_it_names(api: Store, deploy: Deploy) -> None:
+    taint = {"key": "dedicated", "value": "llm", "effect": "NoSchedule"}
+    tainted = gpu_node("NVIDIA-L4", labels={"kubernetes.io/hostname": "gpu-1"}, taints=[taint])
+    api.collections[NODES].append(tainted)
+    uri, *options = deploy_arguments("guides/gpu-nodes", "hf://.* --toleration ")
+    assert deploy(*options, uri=uri).exit_code == 0
+    (runtime,) = api.collections[RUNTIMES]
+    written = runtime["spec"]["accelerator"]
+    shown = yaml.safe_load(pieces("gpu-nodes")[0])["accelerator"]
+    assert shown["nodeSelector"].items() <= written["nodeSelector"].items()
+    assert shown["tolerations"][0].items() <= written["tolerations"][0].items()
+
+
 def test_a_team_gets_isolated_engines_at_its_own_url(apply: Deploy) -> None:
     _, *options = deploy_arguments("operate/platform", "~/")
     planned = {each["kind"]: each for each in yaml.safe_load_all(apply(MOVED, *options, "--dry-run").stdout)}
