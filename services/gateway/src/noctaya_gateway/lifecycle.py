@@ -64,11 +64,13 @@ async def serve(
         stop = Stop()
         stop.install()
     deliveries = partial(_deliveries, gateway)
-    tasks = [gateway.supervisor.start("delivery-watch", lambda: watch(deliveries))]
+    in_use = gateway.context.in_use
+    alarm = in_use if gateway.reporter is None else gateway.reporter.failing
+    tasks = [gateway.supervisor.start("delivery-watch", partial(watch, deliveries, alarm))]
     try:
         await _start(gateway)
         if gateway.usage_saver is not None:
-            tasks.append(gateway.supervisor.start("usage", gateway.usage_saver.run))
+            tasks.append(gateway.supervisor.start("usage", partial(gateway.usage_saver.run, in_use)))
         on_listening()
         log.info("listening", extra={"listener": "http", "port": gateway.listeners.main.port})
         await stop.wait()

@@ -87,8 +87,11 @@ async def test_g12_a_way_that_is_broken_without_demand_is_logged_too(
 ) -> None:
     monkeypatch.setattr(delivery_module, "WATCH_INTERVAL", 0.005)
     rig = Rig(silence_limit=0)
-    task = asyncio.create_task(watch(lambda: [rig.delivery]))
+    alarm = asyncio.Event()
+    task = asyncio.create_task(watch(lambda: [rig.delivery], alarm))
+    await asyncio.sleep(0.02)
     rig.delivery.failed("timeout")
+    alarm.set()
     rig.now += 1
     await eventually(lambda: "could not be delivered" in caplog.text)
     task.cancel()
@@ -101,7 +104,7 @@ async def test_g12_the_log_says_so_and_when_it_is_over(
     caplog.set_level("INFO")
     monkeypatch.setattr(delivery_module, "WATCH_INTERVAL", 0.005)
     rig = Rig(silence_limit=0)
-    task = asyncio.create_task(watch(lambda: [rig.delivery]))
+    task = asyncio.create_task(watch(lambda: [rig.delivery], asyncio.Event()))
     rig.demand = 1
     rig.delivery.undelivered_seconds  # noqa: B018  somebody looked: demand is known to be there
     rig.delivery.failed("status 404")

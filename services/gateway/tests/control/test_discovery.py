@@ -4,16 +4,17 @@ import asyncio
 import contextlib
 import contextvars
 import socket
-from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
 import pytest
+import uvloop
 from noctaya_gateway.backends import endpoint_files
 from noctaya_gateway.backends.balancer import Address, Balancer
 from noctaya_gateway.backends.discovery import Discovery, Endpoints, parse_endpoints, read_endpoints, resolve
-from noctaya_gateway.backends.endpoint_files import ASLEEP, EndpointFiles
+from noctaya_gateway.backends.endpoint_files import EndpointFiles
 from noctaya_kit import eventually
+from noctaya_service.process import file_events
 from noctaya_service.process.supervisor import Supervisor
 
 SERVICE = Address("model-backend", 80)
@@ -269,32 +270,8 @@ async def test_a_file_is_followed(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         await eventually(lambda: found.known() == ())
 
 
-async def test_files_of_sleeping_services_take_turns() -> None:
-    looks: Counter[int] = Counter()
-
-    class File:
-        def __init__(self, number: int) -> None:
-            self.number = number
-            self.asleep = number > 0
-
-        def look(self) -> None:
-            looks[self.number] += 1
-
-    files = EndpointFiles(Supervisor())
-    followed = [File(number) for number in range(3 * ASLEEP + 1)]
-    for file in followed:
-        files.follow(file)
-    for _ in range(4):
-        files.look()
-    for file in followed:
-        await files.leave(file)
-    assert looks.pop(0) == 4
-    assert len(looks) == 3 * ASLEEP
-    assert set(looks.values()) <= {1, 2}, "all are looked at in the first round"
-
-
-async def test_a_request_ends_the_long_pause_of_many_sleeping_services(
-    monkeypatch: pytest.MonkeyPatch,
+def test_the_file_of_a_sleeping_service_is_looked_at_only_when_it_changes_or_a_request_waits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class File:
         asleep, looks = True, 0
@@ -302,16 +279,25 @@ async def test_a_request_ends_the_long_pause_of_many_sleeping_services(
         def look(self) -> None:
             self.looks += 1
 
-    monkeypatch.setattr("noctaya_gateway.backends.endpoint_files.IDLE_INTERVAL", 3600)
-    files, followed = EndpointFiles(Supervisor()), [File() for _ in range(3 * ASLEEP)]
-    for file in followed:
-        files.follow(file)
-    await eventually(lambda: followed[-1].looks == 1)
-    files.wake(followed[-1])
-    await eventually(lambda: followed[-1].looks == 2)
-    assert followed[-2].looks == 1
-    for file in followed:
-        await files.leave(file)
+    async def follow() -> None:
+        files, followed = (
+            EndpointFiles(Supervisor()),
+            {name: File() for name in ("written", "asked", "other")},
+        )
+        for name, file in followed.items():
+            files.follow(file, tmp_path / name)
+        await eventually(lambda: all(file.looks == 1 for file in followed.values()))
+        (tmp_path / "engine.log").touch()
+        (tmp_path / "written").touch()
+        await eventually(lambda: followed["written"].looks > 1)
+        files.wake(followed["asked"])
+        await eventually(lambda: followed["asked"].looks == 2)
+        assert followed["other"].looks == 1
+        for name, file in followed.items():
+            await files.leave(file, tmp_path / name)
+
+    monkeypatch.setattr(file_events, "SLOW_POLL", 3600)
+    uvloop.run(follow())
 
 
 async def test_what_a_file_brings_about_belongs_to_its_service(tmp_path: Path) -> None:

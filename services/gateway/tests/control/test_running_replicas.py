@@ -10,9 +10,7 @@ from pathlib import Path
 import pytest
 from noctaya_gateway.backends import discovery
 from noctaya_gateway.backends.discovery import Discovery, parse_endpoints
-from noctaya_gateway.backends.endpoint_files import EndpointFiles
 from noctaya_kit import eventually
-from noctaya_service.process.supervisor import Supervisor
 
 from .test_discovery import SERVICE, A, B, rig
 
@@ -96,13 +94,13 @@ async def test_where_replicas_are_told_a_service_without_any_sleeps_until_somebo
     """No probe goes to its Service, and its name is not asked for."""
     running = tmp_path / "running"
     monkeypatch.setattr(discovery, "RESOLVE_INTERVAL", 0.01)
-    monkeypatch.setattr(discovery, "SLEEPING_LOOK", 0.01)
     async with rig("dns://model-pods:8000", running=running) as found:
         assert found.known() == ()
         await eventually(lambda: len(found.names.questions) == 1)
         await asyncio.sleep(0.1)
         assert (found.known(), len(found.names.questions)) == ((), 1)
         running.write_text(A.host)  # started for somebody else
+        found.discovery.look_at_replicas()
         await eventually(lambda: found.known() == (A,))
         running.write_text("")
         await eventually(lambda: found.known() == ())
@@ -115,20 +113,16 @@ async def test_where_replicas_are_told_a_service_without_any_sleeps_until_somebo
 
 
 @pytest.mark.looptime
-@pytest.mark.parametrize("is_shared", [False, True])
-async def test_a_gateway_that_slept_through_a_start_follows_dns_when_its_files_freeze(
-    tmp_path: Path, is_shared: bool
-) -> None:
+async def test_a_gateway_that_slept_through_a_start_follows_dns_when_its_files_freeze(tmp_path: Path) -> None:
     """The files of a terminating Pod change no more, and neither do any while the operator is away."""
-    running, files = tmp_path / "running", EndpointFiles(Supervisor()) if is_shared else None
-    async with rig("dns://model-pods:8000", running=running, files=files) as found:
+    running = tmp_path / "running"
+    async with rig("dns://model-pods:8000", running=running) as found:
         await asyncio.sleep(1)
         running.write_text(A.host)
-        if is_shared:
-            found.discovery.look_at_replicas()
+        found.discovery.look_at_replicas()
         for replica in (A, B):
             found.names.answer = (replica,)
-            await asyncio.sleep(discovery.RESOLVE_INTERVAL + discovery.SLEEPING_LOOK)
+            await asyncio.sleep(discovery.RESOLVE_INTERVAL + 1)
             assert found.known() == (replica,)
 
 

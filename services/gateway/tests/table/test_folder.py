@@ -4,7 +4,6 @@ difference."""
 from __future__ import annotations
 
 import asyncio
-import math
 import os
 import shutil
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -19,6 +18,8 @@ from noctaya_gateway.documents.contents import Added, Change, Changed, Removed
 from noctaya_gateway.documents.document import Problem, ServiceDocument
 from noctaya_gateway.documents.folder import ServiceFolder
 from noctaya_gateway.documents.reader import read_services
+from noctaya_kit import eventually
+from noctaya_service.process import file_events
 
 from .described import DEFAULTS
 
@@ -392,17 +393,19 @@ def test_at_rest_a_thousand_files_are_not_looked_at(tmp_path: Path, monkeypatch:
         nonlocal looks
         followed = Followed(tmp_path)
         assert len(await followed.folder.read()) == 1000
-        task = asyncio.create_task(followed.folder.follow(followed.told.put_nowait))
         looks = 0
-        await asyncio.sleep(2)
-        assert looks <= 10
+        task = asyncio.create_task(followed.folder.follow(followed.told.put_nowait))
+        await eventually(lambda: looks > 1000)  # once, for what has changed before the watch began
+        looks = 0
+        await asyncio.sleep(1)
+        assert looks == 0
         (tmp_path / "500.json").write_text('{"name": "s500", "maxQueue": 3}')
         assert summary(await followed.told.get()) == ["~s500"]
         task.cancel()
         await asyncio.wait([task])
 
     monkeypatch.setattr(folder_module, "_stamp", counted)
-    monkeypatch.setattr(folder_module, "RARE", math.inf)  # what changes is heard of
+    monkeypatch.setattr(file_events, "SLOW_POLL", 3600)  # what changes is heard of
     run(scenario)
 
 

@@ -75,8 +75,9 @@ class HeadWatch:
         self._timer: asyncio.TimerHandle | None = None
 
     def start(self) -> None:
-        """Sweep from now on, in the running loop."""
-        self._timer = asyncio.get_running_loop().call_later(self._period, self._sweep)
+        """Sweep until no connection is left. Call it for each new connection, in the running loop."""
+        if self._timer is None and self._connections:
+            self._timer = asyncio.get_running_loop().call_later(self._period, self._sweep)
 
     def stop(self) -> None:
         """Sweep no more."""
@@ -85,6 +86,7 @@ class HeadWatch:
             self._timer = None
 
     def _sweep(self) -> None:
+        self._timer = None
         for connection in list(self._connections):
             age = getattr(connection, "head_age", None)
             if age is None:

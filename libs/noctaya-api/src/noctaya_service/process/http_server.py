@@ -1,36 +1,77 @@
 """uvicorn inside the running event loop, with a drain that is ours.
 
 uvicorn's own `serve` takes the signals, polls ten times a second and has one way to stop. A Noctaya process
-owns its
-signals, runs gRPC in the same loop and stops in steps, so those three public methods are replaced: signals
-are left alone, the tick comes once a second, and `shutdown` finds its work done by `drain`.
+owns its signals, runs gRPC in the same loop and stops in steps, so those three public methods are replaced:
+signals are left alone, nothing ticks, and `shutdown` finds its work done by `drain`.
 """
 
 import asyncio
 import contextlib
 import logging
 import socket
+import time
 from collections.abc import Callable, Generator
+from email.utils import formatdate
+from functools import lru_cache
 from typing import Any
 
 import uvicorn
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+from uvicorn.server import ServerState
 
 from noctaya_service.process._bounded_protocol import BoundedProtocol
 from noctaya_service.process.head_timeout import HeadTimeout, HeadWatch
 from noctaya_service.process.listen import bind_sockets, parse_listen
 
 _POLL = 0.02
-_TICK = 1.0
 
 logger = logging.getLogger("noctaya_api.process.http_server")  # log filters know this name
+
+
+class _Connections(set[Any]):
+    """A server's open connections. `on_add` is called for each new one."""
+
+    on_add: Callable[[], None] | None = None
+
+    def add(self, connection: Any) -> None:
+        super().add(connection)
+        if self.on_add is not None:
+            self.on_add()
+
+
+class _State(ServerState):
+    """Makes the header `date` when an answer needs it. uvicorn makes it in its tick."""
+
+    connections: _Connections
+
+    def __init__(self, config: uvicorn.Config) -> None:
+        super().__init__()
+        self.connections = _Connections()
+        self._config = config
+
+    @property
+    def default_headers(self) -> list[tuple[bytes, bytes]]:
+        date = [(b"date", _http_date(int(time.time())))] if self._config.date_header else []
+        return date + self._config.encoded_headers
+
+    @default_headers.setter
+    def default_headers(self, _: list[tuple[bytes, bytes]]) -> None:
+        """Ignore the empty list with which uvicorn begins."""
+
+
+@lru_cache(maxsize=1)
+def _http_date(seconds: int) -> bytes:
+    return formatdate(seconds, usegmt=True).encode()
 
 
 class _EmbeddedServer(uvicorn.Server):
     """A uvicorn server that leaves signals alone and is told, not asked, when to end."""
 
+    server_state: _State
+
     def __init__(self, config: uvicorn.Config) -> None:
         super().__init__(config)
+        self.server_state = _State(config)
         self._end = asyncio.Event()
 
     @contextlib.contextmanager
@@ -38,10 +79,7 @@ class _EmbeddedServer(uvicorn.Server):
         yield
 
     async def main_loop(self) -> None:
-        while not await self.on_tick(0):
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_TICK):
-                    await self._end.wait()
+        await self._end.wait()
 
     def end(self) -> None:
         self.should_exit = True
@@ -112,7 +150,9 @@ class HttpServer:
                 self._serving.result()
                 raise RuntimeError("the HTTP server ended while it started")
             await asyncio.sleep(0)
-        self._watch = HeadWatch(self._server.server_state.connections, timeout=self._header_timeout)
+        connections = self._server.server_state.connections
+        self._watch = HeadWatch(connections, timeout=self._header_timeout)
+        connections.on_add = self._watch.start
         self._watch.start()
 
     @property

@@ -52,8 +52,6 @@ RESOLVE_WITH_FILE_INTERVAL = 0.5
 """Look up this often during an activation if the operator lists the replicas that start."""
 RESOLVE_SLEEPING_INTERVAL = 120.0
 """Look up a sleeping service with such a list this often, in case the operator is away."""
-SLEEPING_LOOK = 1.0
-"""Seconds between looks whether a replica of a service that sleeps is started without this gateway."""
 
 _NO_SUCH_NAME = frozenset({socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONAME)})
 
@@ -185,8 +183,9 @@ class Discovery:
 
     `search` is the machine's search list of domains, by which names of Services are made absolute;
     `running_file` names the backends that run, `leaving_file` those that a name still has and that are going
-    away; `found` is what the name had a moment ago; `files` looks at the endpoints files of several services,
-    whose owner calls `look_at_replicas`. With `supervised` the Service's own address is no backup.
+    away; `found` is what the name had a moment ago; `files` looks at the endpoints files of several services.
+    While the service sleeps, its owner calls `look_at_replicas` when those two files may have changed.
+    With `supervised` the Service's own address is no backup.
     """
 
     _context: contextvars.Context
@@ -229,7 +228,6 @@ class Discovery:
         self._running = ReplicasFile(running_file)
         self._named: frozenset[str] = frozenset()
         """Those running that DNS has had."""
-        self._alone = files is None
         self._files = files
         self._stamp: tuple[int, ...] | None = ()
         """Of the endpoints file when it was read; None when it was missing."""
@@ -241,7 +239,7 @@ class Discovery:
             self.look()
             self._on_change()  # the balancer may have had these addresses, but a new prober has not
             self._files = self._files or EndpointFiles(self._supervisor)
-            self._files.follow(self)
+            self._files.follow(self, self._endpoints.file)
             return
         if self._name is None:
             without = () if self._endpoints.none else (self._service,)
@@ -283,7 +281,7 @@ class Discovery:
     async def close(self) -> None:
         """Stop resolving."""
         if self._endpoints.file is not None and self._files is not None:
-            await self._files.leave(self)
+            await self._files.leave(self, self._endpoints.file)
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
@@ -335,7 +333,7 @@ class Discovery:
     def _pause(self) -> float:
         """Seconds until the files with replicas are looked at."""
         if self._sleeps:
-            return SLEEPING_LOOK if self._alone else math.inf
+            return math.inf
         if self._running.configured and self._is_urgent():
             return min(REPLICAS_FAST_SHARE * len(self._waiting), REPLICAS_FAST_INTERVAL)
         return (

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection
 
 from noctaya_service.process.logs import about
 
@@ -133,6 +133,11 @@ class Delivery:
         return self.undelivered_seconds if self._failed_at is None else self._clock() - self._failed_at
 
     @property
+    def is_calm(self) -> bool:
+        """Whether `report` has nothing to say until a request comes or an attempt fails."""
+        return self._demand() == 0 and self._failed_at is None and self._warned_at == -math.inf
+
+    @property
     def delivered(self) -> bool | None:
         """Whether the receiver knows the demand of now; None while it has had and needs no report."""
         if self.failing_seconds > 0:
@@ -142,9 +147,14 @@ class Delivery:
         return None
 
 
-async def watch(deliveries: Callable[[], Iterable[Delivery]]) -> None:
-    """Log when a way to the receiver breaks, again every ten seconds while it is, and once when it heals."""
+async def watch(deliveries: Callable[[], Collection[Delivery]], alarm: asyncio.Event) -> None:
+    """Log when a way to the receiver breaks, again every ten seconds while it is, and once when it heals.
+
+    While all are calm, it waits for `alarm`, which is set whenever one of them may be broken.
+    """
     while True:
         await asyncio.sleep(WATCH_INTERVAL)
         for delivery in deliveries():
             delivery.report()
+        if all(delivery.is_calm for delivery in deliveries()):
+            await alarm.wait()

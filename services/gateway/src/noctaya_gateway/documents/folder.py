@@ -8,7 +8,7 @@ A volume of Kubernetes is written as a whole and then swapped: its files count a
 then, so each is read, but only what has another content than before is taken up.
 
 A thousand files are looked at in four milliseconds. That is done when the system tells of a change, and
-without one every few seconds; where it turns out not to tell of all changes, twice a second.
+every ten seconds for the changes that it doesn't tell of.
 """
 
 from __future__ import annotations
@@ -23,7 +23,9 @@ import os
 import stat
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
+
+from noctaya_service.process.file_events import FileEvents
 
 from noctaya_gateway.activation.volume_files import SWAPPED, lacks_links, version_of
 from noctaya_gateway.documents.contents import Change, Contents, Removed
@@ -37,9 +39,7 @@ SUFFIXES: Final = (".yaml", ".yml", ".json")
 REVISION: Final = ".revision"
 """Ending of files whose text says which documents are there."""
 TICK: Final = 0.4
-"""Seconds between two looks at the folder itself, which tells of new and deleted files."""
-RARE: Final = 10.0
-"""Seconds between two looks at all files where the system tells of changes."""
+"""Seconds between two looks while the system gives no watch."""
 STILL: Final = 0.25
 """Seconds for which a file must not have changed before it is read."""
 GONE: Final = 0.4
@@ -65,7 +65,7 @@ T = TypeVar("T")
 
 
 _Stamp = tuple[int, ...]
-"""Of a file: changes whenever it is written or replaced. Of the folder: when another file is there."""
+"""Of a file: changes whenever it is written or replaced."""
 
 
 async def _nothing() -> None:
@@ -77,41 +77,6 @@ class _Unread(NamedTuple):
 
     stamp: _Stamp | None
     since: float
-
-
-class FolderEvents:
-    """Calls `on_event` with the name of a file in the watched folder soon after it has changed.
-
-    The events come from the system where the event loop can hear them. uvloop can; it has no public name for
-    it. Without it, and for what the system does not tell of - files on another machine, targets of symbolic
-    links -, the caller has to look.
-    """
-
-    def __init__(self, on_event: Callable[[str], None]) -> None:
-        self._on_event = on_event
-        self._handle: asyncio.Handle | None = None
-
-    @property
-    def heard(self) -> bool:
-        """Whether the system tells of changes."""
-        return self._handle is not None
-
-    def watch(self, folder: Path) -> None:
-        """Watch this folder in place of the one before, which may have had the same name."""
-        self.close()
-        monitor = getattr(asyncio.get_running_loop(), "_monitor_fs", None)
-        if monitor is not None:
-            with contextlib.suppress(OSError):  # too many watches, or the folder has just gone
-                self._handle = monitor(str(folder), self._heard)
-
-    def close(self) -> None:
-        """Hear no more."""
-        if self._handle is not None:
-            self._handle.cancel()
-            self._handle = None
-
-    def _heard(self, file: bytes | None, _event: Any) -> None:
-        self._on_event(os.fsdecode(file or b""))
 
 
 class ServiceFolder:
@@ -126,17 +91,13 @@ class ServiceFolder:
         self._path = path
         self._defaults = defaults
         self._contents = Contents()
-        self._folder: _Stamp | None = None
+        self._links: list[Path] = []
+        """The documents that are symbolic links, whose targets change without an event in the folder."""
         self._stamps: dict[str, _Stamp] = {}
         self._unread: dict[str, _Unread] = {}
         self._digests: dict[str, bytes] = {}
         """Of the files' contents when they were taken up."""
-        self._woken = asyncio.Event()
-        self._events = FolderEvents(self._heard)
-        self._silent = False
-        """True once a change was found for which the system sent no event."""
-        self._unannounced = False
-        self._looked = self._tried = -math.inf
+        self._tried = -math.inf
         self._away: Problem | None = None
         self._reported: frozenset[str] = frozenset()
         self._version = ""
@@ -162,56 +123,26 @@ class ServiceFolder:
     ) -> None:
         """Call `on_changes` with whatever changes, until cancelled, and `on_swap` when the folder is a volume
         and any of its files may have changed."""
-        try:
+        with FileEvents(lambda: (self._path, *self._links), interval=TICK, counts=_matters) as events:
             while True:
-                await self._rest()
+                await self._rest(events)
                 version = version_of(self._path)
                 if changes := await self._look():
                     on_changes(changes)
                 if version != self._version:
                     self._version = "" if self._linking else version
                     await on_swap()
-        finally:
-            self._events.close()
 
-    async def _rest(self) -> None:
+    async def _rest(self, events: FileEvents) -> None:
         """Wait until there is a reason to look at the files."""
-        clock = asyncio.get_running_loop().time
-        if self._linking:
+        if self._linking or self._unread:
             await asyncio.sleep(PAUSE)
-            return
-        if self._unread:
-            await asyncio.sleep(PAUSE)
-            self._silent |= self._unannounced and self._events.heard and not self._woken.is_set()
-            return
-        while True:
-            try:
-                async with asyncio.timeout(TICK):
-                    await self._woken.wait()
-            except TimeoutError:
-                seldom = self._events.heard and not self._silent
-                self._unannounced = not self._moved()
-                if not self._unannounced or clock() - self._looked >= (RARE if seldom else TICK):
-                    return
-            else:
-                self._unannounced = False
-                return
-
-    def _heard(self, name: str) -> None:
-        if _counts(name) or name == SWAPPED:
-            self._woken.set()
-
-    def _moved(self) -> bool:
-        """Whether the folder is another, or has other files."""
-        try:
-            return _stamp(self._path) != self._folder
-        except OSError:
-            return True
+        else:
+            await events.wait(AGAIN if self._contents.passing else math.inf)
 
     async def _look(self, *, patient: bool = True) -> tuple[Change, ...]:
         """Read what has changed; `patient` leaves alone what may still be changing."""
-        now = self._looked = asyncio.get_running_loop().time()
-        self._woken.clear()
+        now = asyncio.get_running_loop().time()
         try:
             names = self._list()
             if (revisions := self._read_revisions(names)) != self.revisions:
@@ -243,13 +174,14 @@ class ServiceFolder:
 
     def _list(self) -> list[str]:
         """Names of all that is there."""
-        folder = _stamp(self._path)
-        if folder is None:
+        if _stamp(self._path) is None:
             raise FileNotFoundError(errno.ENOENT, "the folder is not there")
-        if self._folder is None or folder[0] != self._folder[0] or not self._events.heard:
-            self._events.watch(self._path)
-        self._folder = folder
-        return os.listdir(self._path)  # noqa: PTH208  a thousand paths would take longer
+        with os.scandir(self._path) as found:
+            entries = list(found)
+        # All files of a volume are links, and the swap of one other link tells of them.
+        own = () if version_of(self._path) else entries
+        self._links = [Path(entry) for entry in own if entry.is_symlink() and _counts(entry.name)]
+        return [entry.name for entry in entries]
 
     def _read_revisions(self, names: Iterable[str]) -> dict[str, str]:
         found = {}
@@ -336,6 +268,10 @@ async def _await_remote_keys(changes: Iterable[Change]) -> None:
         async with asyncio.timeout(KEY_LAG):
             while not all(map(os.path.exists, files)):  # noqa: ASYNC110  no event tells of that volume
                 await asyncio.sleep(PAUSE)
+
+
+def _matters(name: str) -> bool:
+    return _counts(name) or name == SWAPPED or name.endswith(REVISION)
 
 
 def _counts(name: str) -> bool:

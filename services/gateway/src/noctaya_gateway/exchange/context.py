@@ -88,9 +88,21 @@ class ProxyContext:
         self.outbox = Outbox(self.loop, self.exchanges)
         self._older: set[OpenExchange] = set()
         self.stalls = StallWatch(self.exchanges)
+        self.in_use = asyncio.Event()
+        """Set from a request's arrival until a look finds none. Only so long does anything tick for them."""
+        self.rests = True
+        """The opposite, which is quicker to read. Whoever adds an exchange then calls `wake`."""
+        self._began = self._counted_until = self.loop.time()
+        self._silence_timer: asyncio.TimerHandle | None = None
+
+    def wake(self) -> None:
+        """Begin to look at the open requests regularly."""
+        self.rests = False
+        self.in_use.set()
         self._counted_until = self.loop.time()
         self.loop.call_later(1.0, self._look_for_stalls)
-        self.loop.call_later(SILENCE, self._look_again)
+        until_beat = SILENCE - (self._counted_until - self._began) % SILENCE
+        self._silence_timer = self.loop.call_later(until_beat, self._look_again)
 
     def cover_silence(self) -> None:
         """Send heartbeats to the clients that have waited for a ready backend since the last look.
@@ -119,11 +131,21 @@ class ProxyContext:
             exchange.end_for_removal(service)
 
     def _look_for_stalls(self) -> None:
-        self.loop.call_later(1.0, self._look_for_stalls)
+        if self.exchanges or self.stalls.follows_any:
+            self.loop.call_later(1.0, self._look_for_stalls)
+        else:
+            self._rest()
         seconds = max(round(self.loop.time() - self._counted_until), 1)
         self._counted_until += seconds
         self.stalls.look(seconds)
 
+    def _rest(self) -> None:
+        self.rests = True
+        self.in_use.clear()
+        self._older.clear()
+        if self._silence_timer is not None:
+            self._silence_timer.cancel()
+
     def _look_again(self) -> None:
         self.cover_silence()
-        self.loop.call_later(SILENCE, self._look_again)
+        self._silence_timer = self.loop.call_later(SILENCE, self._look_again)

@@ -137,6 +137,8 @@ class Detour:
                 raise ColdStart(retry_seconds=fallback.retry_after())
             self.place.stand_in_line(attempt.work)
         attempt.context.exchanges.add(self)
+        if attempt.context.rests:
+            attempt.context.wake()
 
     def _copy_request(self) -> None:
         """Make the request for the fallback, with the same answer. Raises why that can't be done."""

@@ -124,6 +124,8 @@ class Exchange:
         transaction, request, service = self.transaction, self.request, self.service
         context = transaction.context
         context.exchanges.add(self)
+        if context.rests:
+            context.wake()
         transaction.counts, transaction.log_name = service.counts, service.log_name
         if transaction.trace is not None and service.namespace:
             transaction.trace.name_service(service.namespace, service.name)

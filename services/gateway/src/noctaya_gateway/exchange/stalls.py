@@ -257,6 +257,11 @@ class StallWatch:
         self._replicas: dict[tuple[Service, Address], _Replica] = {}
         self._followed: set[Watched] = set()
 
+    @property
+    def follows_any(self) -> bool:
+        """Whether the last look found a request at a replica."""
+        return bool(self._replicas)
+
     def look(self, seconds: int = 1) -> None:
         """Called about once a second, with the `seconds` since the last call."""
         if seconds > LONGEST_PAUSE:

@@ -258,6 +258,8 @@ class Reporter:
         supervisor: Supervisor | None = None,
     ) -> None:
         self.member_id = f"{gateway_id}/{secrets.token_hex(12)}"
+        self.failing = asyncio.Event()
+        """Set from a report that fails until one is accepted."""
         self._url = url
         self._token = token
         self._reported = reported
@@ -339,6 +341,7 @@ class Reporter:
         self._scaler_reads_load = HEADER_READS_LOAD in response.headers
         if response.status_code == httpx.codes.NO_CONTENT:
             self._reported.delivered(message)
+            self.failing.clear()
             return True
         if response.status_code == httpx.codes.UNAUTHORIZED:
             # During a rotation one side may know the other line of the token file first.
@@ -354,6 +357,7 @@ class Reporter:
 
     def _failed(self, why: str) -> bool:
         self._reported.failed(why)
+        self.failing.set()
         log.debug("demand report failed", extra={"error": why})
         return False
 

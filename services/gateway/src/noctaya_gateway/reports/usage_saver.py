@@ -32,11 +32,16 @@ class UsageSaver:
         self._saved: dict[Service, dict[str, Numbers]] = {}
         """A removed service stays here until its last request has ended."""
 
-    async def run(self) -> None:
-        """Save every `INTERVAL` until cancelled."""
+    async def run(self, in_use: asyncio.Event) -> None:
+        """Save every `INTERVAL` while the gateway is `in_use`, and once after that, until cancelled."""
         while True:
-            await self.save()
-            await asyncio.sleep(INTERVAL)
+            await in_use.wait()
+            is_behind = True
+            while is_behind:
+                await asyncio.sleep(INTERVAL)
+                was_in_use = in_use.is_set()
+                await self.save()
+                is_behind = was_in_use or self._writer.failing
 
     async def catch_up(self) -> None:
         """Save now for a reader of the file, who waits at most `INTERVAL`."""

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, Protocol
 
+from noctaya_service.process.file_events import FileEvents
 from noctaya_service.process.supervisor import Supervisor
 
 from noctaya_gateway.services.engine_file import EngineFile
@@ -15,7 +16,7 @@ from noctaya_gateway.services.service import Service
 from noctaya_gateway.services.variants_file import VariantsFile
 
 INTERVAL: Final = 0.25
-"""Seconds between two looks at the service's files."""
+"""Seconds between two looks at the service's files while the system gives no watch."""
 
 
 class Services(Protocol):
@@ -82,6 +83,8 @@ class SingleService:
         self._variants = VariantsFile(variants_file, service) if variants_file else None
         if self._variants is not None:
             self._files.append(self._variants)
+        replicas_files = service.settings.running_replicas_file, service.settings.leaving_replicas_file
+        self._paths = [path for path in (engine_file, variants_file, *replicas_files) if path]
         self._following: asyncio.Task[None] | None = None
 
     def __iter__(self) -> Iterator[Service]:
@@ -104,15 +107,17 @@ class SingleService:
         """See Services."""
         if self._variants is not None:
             await self._variants.first_content()
-        if self._files:
+        if self._paths:
             self._look()
             self._following = self._supervisor.start("services", self._follow)
         self.service.start(self._supervisor, tls=self._tls)
 
     async def _follow(self) -> None:
-        while True:
-            await asyncio.sleep(INTERVAL)
-            self._look()
+        with FileEvents(lambda: self._paths, interval=INTERVAL) as events:
+            while True:
+                await events.wait()
+                self._look()
+                self.service.look_at_replicas()
 
     def _look(self) -> None:
         for file in self._files:
