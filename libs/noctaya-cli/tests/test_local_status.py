@@ -15,7 +15,8 @@ from noctaya_api.v1alpha1.llmservice_status import TurnState, TurnStatus
 from noctaya_cli.control.local import LocalControl
 from noctaya_cli.local.directory.machine import make_run_directory
 from noctaya_cli.local.directory.runs import Needs, read_runs
-from noctaya_cli.local.journal.events import Event, EventKind
+from noctaya_cli.local.journal.changes import Changes
+from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.journal.timeline import Activation, Mark
 from noctaya_cli.local.report.run_file import RunFile
 from noctaya_cli.local.report.sentences import describe_in_lines, describe_keep
@@ -74,7 +75,8 @@ async def start_run(
     """A run of this process that says so much of itself."""
     directory = make_run_directory(state_directory(), stamp=stamp)
     fields = {"url": url, "stopping": stopping, "memory": memory}
-    writing = asyncio.create_task(RunFile(directory, statuses=lambda: services, fields=lambda: fields).run())
+    run_file = RunFile(directory, statuses=lambda: services, fields=lambda: fields)
+    writing = asyncio.create_task(run_file.run(Changes(EventLog())))
     await eventually((directory / "status.json").exists)
     writing.cancel()
     return directory

@@ -15,7 +15,8 @@ from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.journal.events import EventLog
 from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.plan.ports import PortPool
-from noctaya_cli.local.reload.fleet import Fleet, Lookout
+from noctaya_cli.local.reload.fleet import Fleet
+from noctaya_cli.local.reload.lookout import Lookout
 from noctaya_cli.local.report.usage import UsageRecorder
 from noctaya_cli.local.service import LocalService
 from noctaya_kit import eventually
@@ -36,6 +37,7 @@ class CountingGateway:
     slow = stopping = False
     slow_seconds = 0.0
     refuse_held = None
+    telling_files: tuple[Path, ...] = ()
 
     @property
     def scaler(self) -> Self:
@@ -92,7 +94,8 @@ async def resting(directory: Path, count: int) -> AsyncIterator[tuple[Fleet, Cou
     )
     fleet.prepare()
     assert fleet.statuses()[0] is fleet.statuses()[0], "no snapshot is repeated while the gateway starts"
-    running = asyncio.gather(fleet.run(), Lookout(fleet.resting, gateway=gateway, directory=directory).run())
+    gateway.telling_files = (directory / "gateway.log",)
+    running = asyncio.gather(fleet.run(), Lookout(fleet, directory=directory, **parts).run())
     try:
         # A service may rest before its stream has connected, which renews its snapshot.
         await eventually(lambda: len(fleet.resting()) == gateway.asked["stream"] == count, every=0)
@@ -109,8 +112,9 @@ async def test_the_work_at_rest_does_not_grow_with_the_services(tmp_path: Path) 
         statuses = fleet.statuses()
         assert gateway.asked["m0"] == 1
         gateway.asked.clear()
-        await eventually(lambda: gateway.asked["all"] >= 3)
-        assert gateway.asked.keys() <= {"all", "describe"}
+        await eventually(lambda: gateway.asked["m0"] >= 3)  # which shows that the gateway doesn't hang
+        assert gateway.asked.keys() <= {"m0", "all", "describe"}
+        assert gateway.asked["all"] <= 1
         assert all(now is before for now, before in zip(fleet.statuses(), statuses, strict=True))
 
 
@@ -119,6 +123,7 @@ async def test_a_command_and_other_numbers_wake_only_their_service(tmp_path: Pat
         fleet.statuses()
         gateway.asked.clear()
         gateway.numbers["m0"] = QUIET.model_copy(update={"problem": "its keys can't be read"})
+        (tmp_path / "gateway.log").write_text("the key file can't be read\n")
         (requests := RequestFiles(tmp_path, "m1")).ask_stop(drain=False)
         await eventually(lambda: fleet.statuses()[0].published.unreadable_keys and requests.stop() is None)
         await eventually(lambda: len(fleet.resting()) == 3)

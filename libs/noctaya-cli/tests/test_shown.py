@@ -14,6 +14,7 @@ from noctaya_cli.local.journal.events import Event, EventFile, EventKind, EventL
 from noctaya_cli.local.journal.timeline import Activation, Mark, TimelineRecorder
 from noctaya_cli.local.replicas.log_tail import LogFollower, bound_size, last_line
 from noctaya_cli.local.report.display import LiveView, PlainLines, render_service
+from noctaya_cli.local.report.process_logs import follow_logs
 from noctaya_cli.local.report.sentences import SENTENCES, describe
 from noctaya_cli.local.report.status import Phase, ServiceStatus
 from rich.console import Console
@@ -263,7 +264,9 @@ def test_a_log_is_emptied_even_when_the_disk_has_no_room_for_a_copy(
 async def test_following_a_flood_leaves_time_for_everything_else(tmp_path: Path) -> None:
     log, seen = tmp_path / "log", list[str]()
     log.write_text("0123456789\n" * 200_000)
-    following = asyncio.create_task(LogFollower(log, show=seen.append).run())
+    following = asyncio.create_task(
+        follow_logs(tmp_path, lambda: {"a": log}, lambda _, line: seen.append(line))
+    )
     await asyncio.sleep(0)
     await asyncio.sleep(0)
     assert 0 < len(seen) < 100_000

@@ -11,6 +11,8 @@ from noctaya_api.messages.prompt_cache import SAVE_SECONDS, EngineRecord
 from noctaya_cli.local.apply import cache_exchange as exchange
 from noctaya_cli.local.apply.cache_exchange import Exchange, sweep_regularly
 from noctaya_cli.local.facts.ending import Exit
+from noctaya_cli.local.journal.changes import Changes
+from noctaya_cli.local.journal.events import EventLog
 from noctaya_cli.local.plan.service_plan import DiskCache
 from noctaya_cli.local.prompt_cache import folders
 from noctaya_cli.local.replicas.replica import Replica
@@ -111,7 +113,9 @@ async def test_a_disk_that_hangs_can_block_neither_the_loop_nor_the_exit(
     saver = Exchange("a", host.folder, CACHE, lambda: 1, print)
     plan = replace(PLAN, command=(str(host.write("llama-server")),))
     with pytest.raises(RuntimeError, match="daemon: True"):
-        await (sweep_regularly(list) if step == "sweep" else saver.prepare(20001, plan, {}))
+        await (
+            sweep_regularly(list, Changes(EventLog())) if step == "sweep" else saver.prepare(20001, plan, {})
+        )
 
 
 async def test_it_runs_without_a_folder(engine: Engine) -> None:
@@ -160,7 +164,7 @@ async def test_a_run_leaves_the_files_of_another_runs_model(host: Host, first: s
     (folders.create("a", "engine", saving.prompt_cache.owner) / "chat.slot").touch()
     save("a", "expired", hours=25)
     plans = host.plans(second)
-    sweeping = asyncio.create_task(sweep_regularly(lambda: plans))
+    sweeping = asyncio.create_task(sweep_regularly(lambda: plans, Changes(EventLog())))
     await asyncio.sleep(2)
     sweeping.cancel()
     assert left() == {"chat"}
@@ -170,10 +174,12 @@ async def test_a_dropped_setting_deletes_the_files(host: Host, engine: Engine) -
     await engine.load()
     plans = [planned(host, "promptCacheDisk: 1Gi")]
     save("a", "chat")
-    sweeping = asyncio.create_task(sweep_regularly(lambda: plans))
+    events = EventLog()
+    sweeping = asyncio.create_task(sweep_regularly(lambda: plans, Changes(events)))
     await asyncio.sleep(2)
     assert left()
     plans = [planned(host, "")]
+    events.changed()
     engine.exchange.update(DiskCache())
     await asyncio.sleep(2)
     assert not left()

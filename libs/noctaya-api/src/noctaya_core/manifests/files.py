@@ -41,8 +41,12 @@ class Kustomization:
 
 def manifest_files(folder: Path) -> list[Path]:
     """The manifests directly in a folder. Raises OSError."""
-    entries = (entry for entry in folder.iterdir() if entry.name not in _KUSTOMIZATIONS)
-    return sorted(entry for entry in entries if entry.suffix in _SUFFIXES and entry.is_file())
+    return sorted(entry for entry in folder.iterdir() if is_manifest(entry.name) and entry.is_file())
+
+
+def is_manifest(name: str) -> bool:
+    """Tell by its name whether a file in a folder is one of `manifest_files`."""
+    return name not in _KUSTOMIZATIONS and Path(name).suffix in _SUFFIXES
 
 
 def subfolders(folder: Path) -> Iterator[Path]:

@@ -15,6 +15,7 @@ import math
 import os
 import threading
 from collections.abc import Callable, Collection, Iterable, Iterator
+from concurrent.futures import Future
 from contextlib import closing, contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
@@ -23,6 +24,8 @@ from typing import Any, Final, NamedTuple, Protocol, Self
 
 SLOW_POLL: Final = 10.0
 """Seconds after which a change is noticed for which no event has come."""
+SWAPPED: Final = "..data"
+"""The link through which all files of a Kubernetes volume are reached. The kubelet replaces it."""
 _THREAD_TIMEOUT: Final = 1.0
 """Seconds after which the thread that listens is taken to hang on a mount. Its callers then poll."""
 
@@ -57,6 +60,10 @@ class LoopListener:
 
     async def listen(self, order: Order) -> bool:
         """See Listener."""
+        return self.watch(order)
+
+    def watch(self, order: Order) -> bool:
+        """Do as `listen` does, from a callback of the loop."""
         self.close()
         # uvloop has no public name for libuv's watches.
         monitor = getattr(asyncio.get_running_loop(), "_monitor_fs", None)
@@ -64,13 +71,13 @@ class LoopListener:
             return False
         try:
             places = _places_of(order.paths)
-        except OSError:  # the working directory is gone
+        except (OSError, ValueError):  # the working directory is gone, or a path is none
             return False
         is_complete = True
         for path, place in places.items():
             try:
                 self._watches.append(monitor(path, partial(_pass_on, order, place)))
-            except (OSError, UnicodeError):  # no watch is free, or the place can't be read
+            except (OSError, ValueError):  # no watch is free, or the place can't be read
                 is_complete = False
         if _places_of(order.paths) != places:  # it has changed before its watch began
             order.on_path()
@@ -95,7 +102,10 @@ class _ThreadListener:
             on_entry=partial(_call_in, caller, order.on_entry),
             on_path=partial(_call_in, caller, order.on_path),
         )
-        listening = asyncio.run_coroutine_threadsafe(self._listener.listen(relayed), self._loop)
+        listening: Future[bool] = Future()
+        listening.set_running_or_notify_cancel()
+        # A callback and no task, so that a later `close` can't overtake it.
+        _call_in(self._loop, lambda: listening.set_result(self._listener.watch(relayed)))
         try:
             async with asyncio.timeout(_THREAD_TIMEOUT):
                 return await asyncio.wrap_future(listening)

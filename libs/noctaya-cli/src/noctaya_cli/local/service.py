@@ -83,7 +83,8 @@ class LocalService:
     ) -> None:
         self.review: Callable[[], None] = lambda: None
         """The slot's step of each look."""
-        self._inbox = Inbox(Orders(plan=plan), lambda: self._look.once(self.review))
+        self._events = events
+        self._inbox = Inbox(Orders(plan=plan), self._look_once)
         self._look, self._exchange = _wire(
             self._inbox,
             gateway=gateway,
@@ -235,6 +236,10 @@ class LocalService:
     def wake(self) -> None:
         """Ask for a look and end its rest, because something may have changed."""
         self._inbox.wake()
+
+    def _look_once(self) -> None:
+        self._look.once(self.review)
+        self._events.changed()
 
     def notice(self, kind: EventKind) -> None:
         """Follow an event about it."""

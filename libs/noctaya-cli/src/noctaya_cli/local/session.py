@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from noctaya_core.manifests.loading import ManifestError
+from noctaya_service.process.file_events import listening_in_thread
 from rich.console import Console
 
 from noctaya_cli.devices import host
@@ -29,6 +30,7 @@ from noctaya_cli.local.gateway.launcher import find_gateway
 from noctaya_cli.local.gateway.process import Gateway, make_gateway
 from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.inputs.snapshot import Snapshot, can_be_read_again, take_snapshot
+from noctaya_cli.local.journal.changes import Changes
 from noctaya_cli.local.journal.events import RUN, EventFile, EventKind, EventLog
 from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.memory.watch import MemoryWatch, make_reader, make_watch
@@ -38,15 +40,16 @@ from noctaya_cli.local.plan.loading import check_standby_applies, make_plans, st
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable, shared_port
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
-from noctaya_cli.local.reload.fleet import Fleet, Lookout
+from noctaya_cli.local.reload.fleet import Fleet
+from noctaya_cli.local.reload.lookout import Lookout
 from noctaya_cli.local.reload.new_files import NewFiles
 from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
 from noctaya_cli.local.replicas.child import Spawn, base_environment, spawn_guarded
-from noctaya_cli.local.replicas.log_tail import LogFollower
 from noctaya_cli.local.replicas.probing import ProbeClient
 from noctaya_cli.local.report.display import LiveView, PlainLines
 from noctaya_cli.local.report.ending import describe_ending
+from noctaya_cli.local.report.process_logs import follow_logs
 from noctaya_cli.local.report.run_file import RunFile
 from noctaya_cli.local.report.usage import saving_recorder
 from noctaya_cli.local.scaling.preload import Preloader
@@ -59,10 +62,8 @@ from noctaya_cli.state import how_to_move, state_directory
 from noctaya_cli.text.sizes import size_text
 from noctaya_cli.views.memory import DeviceMemory
 
-NEW_LOGS = 1.0
-"""Seconds between looks for processes whose output isn't shown yet."""
 NEW_PRELOADS = 1.0
-"""Seconds between looks for models that an edit wants preloaded."""
+"""Seconds between looks for models that an edit wants preloaded, while things change."""
 Job = Callable[[], Coroutine[Any, Any, None]]
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -187,7 +188,8 @@ def run_session(options: RunOptions, spawn_gateway: Spawn) -> None:
             program=find_gateway(),
             spawn_gateway=spawn_gateway,
         )
-        asyncio.run(session)
+        with listening_in_thread():
+            asyncio.run(session)
     except (ManifestError, PortUnavailable, TooFewVisible) as error:
         raise OptionError(str(error)) from error
     except OSError as error:
@@ -266,7 +268,7 @@ async def run_plans(
         memory = tuple if rotation is None else rotation.memory
         events.subscribe(view := make_view(fleet, timelines, directory, memory))
         announce(plans, options, rotation, events)
-        lookout = Lookout(fleet.resting, gateway=gateway, directory=directory)
+        lookout = Lookout(fleet, gateway=gateway, directory=directory, events=events)
         beside: list[Job] = [job.run for job in (rotation, watch, lookout) if job is not None]
         beside.append(partial(preload, fleet, rotation, events, follows=options.models_file is not None))
         reloader = Reloader(
@@ -284,13 +286,14 @@ async def run_plans(
             beside.append(reloader.run)
         beside += [
             NewFiles(fleet, reloader, events).run,
-            partial(sweep_regularly, lambda: fleet.plans),
+            partial(sweep_regularly, lambda: fleet.plans, Changes(events)),
             ReadAhead(fleet.working, events, environment).run,
             gateway.watch_ports,
             *watch_devices(rotation, watch, reloader, environment, events),
         ]
 
         def stopping() -> None:
+            events.changed()
             if rotation is not None:
                 rotation.close()
             seconds = drain_seconds(plans, options.gateway_settings)
@@ -306,14 +309,19 @@ async def run_plans(
                 **reloader.state(),
             }
 
-        background: list[Job] = [RunFile(directory, statuses=fleet.statuses, fields=fields).run]
-        if isinstance(view, LiveView):
-            background.append(view.run)
+        run_file = RunFile(directory, statuses=fleet.statuses, fields=fields)
+        background = report_jobs(fleet, run_file, view, events)
         if options.logs:
-            background.append(partial(follow_logs, [gateway, fleet], view))
+            background.append(partial(follow_logs, directory, lambda: gateway.logs | fleet.logs, view.line))
         for job in background:
             stack.push_async_callback(cancel, asyncio.create_task(job()))
         await Embedded(fleet, gateway=gateway, stopping=stopping, beside=beside).run()
+
+
+def report_jobs(fleet: Fleet, run_file: RunFile, view: LiveView | PlainLines, events: EventLog) -> list[Job]:
+    """Make the jobs that keep the run's file and its picture up to date."""
+    reporters = [run_file, view] if isinstance(view, LiveView) else [run_file]
+    return [partial(each.run, Changes(events, is_busy=lambda: bool(fleet.working()))) for each in reporters]
 
 
 def watch_devices(
@@ -354,6 +362,7 @@ async def preload(fleet: Fleet, rotation: Rotation | None, events: EventLog, *, 
     Runs until cancelled, since a job that ends would end the run.
     """
     wanted: list[str] = []
+    changes = Changes(events)
     while True:
         before, failed = set(wanted), fleet.failed_downloads() if follows else {}
         wanted = [plan.name for plan in fleet.plans if plan.preload and plan.name not in failed]
@@ -363,7 +372,7 @@ async def preload(fleet: Fleet, rotation: Rotation | None, events: EventLog, *, 
             ).run()
         if not follows:
             break
-        await asyncio.sleep(NEW_PRELOADS)
+        await changes.wait(at_least=NEW_PRELOADS)
     await asyncio.Event().wait()
 
 
@@ -418,16 +427,3 @@ async def cancel(task: asyncio.Task[None]) -> None:
     """Cancel a task and wait for its end, whatever that is."""
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
-
-
-async def follow_logs(sources: list[Gateway | Fleet], view: LiveView | PlainLines) -> None:
-    """Show the output of every process, also of those started later, until cancelled."""
-    followed: set[Path] = set()
-    async with asyncio.TaskGroup() as group:
-        while True:
-            for source in sources:
-                for name, path in source.logs.items():
-                    if path not in followed:
-                        followed.add(path)
-                        group.create_task(LogFollower(path, show=partial(view.line, name)).run())
-            await asyncio.sleep(NEW_LOGS)

@@ -50,6 +50,11 @@ class Lookups:
         return any(each.done.is_set() and not each.is_reported for each in self._lookups.values())
 
     @property
+    def expects_news(self) -> bool:
+        """Whether a source has answered since then, or is still being asked."""
+        return any(not (each.done.is_set() and each.is_reported) for each in self._lookups.values())
+
+    @property
     def has_updates(self) -> bool:
         """Whether a source has another version of a model than the cache."""
         found = (each.result for each in self._lookups.values() if isinstance(each.result, Contents))

@@ -6,10 +6,8 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Final
 
-SWAPPED: Final = "..data"
-"""The link through which all files of the volume are reached."""
+from noctaya_service.process.file_events import SWAPPED
 
 
 def version_of(folder: Path) -> str:

@@ -12,10 +12,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Protocol
 
-from noctaya_service.process.file_events import FileEvents
+from noctaya_service.process.file_events import SWAPPED, FileEvents
 from noctaya_service.process.supervisor import Supervisor
-
-from noctaya_gateway.activation.volume_files import SWAPPED
 
 INTERVAL = 0.1
 """Seconds between two looks."""

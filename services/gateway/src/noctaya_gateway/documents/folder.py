@@ -25,9 +25,9 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
-from noctaya_service.process.file_events import FileEvents
+from noctaya_service.process.file_events import SWAPPED, FileEvents
 
-from noctaya_gateway.activation.volume_files import SWAPPED, lacks_links, version_of
+from noctaya_gateway.activation.volume_files import lacks_links, version_of
 from noctaya_gateway.documents.contents import Change, Contents, Removed
 from noctaya_gateway.documents.document import Problem
 from noctaya_gateway.documents.reader import LARGEST_FILE, may_ask_for_keys, read_services

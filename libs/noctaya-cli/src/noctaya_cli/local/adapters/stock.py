@@ -14,6 +14,7 @@ from noctaya_api.messages import adapters as agent
 from noctaya_core.adapter_verdicts import UNTRIED, Verdict
 from noctaya_core.engine.adapters import AdapterVersion
 from noctaya_core.variants import AdapterResult
+from noctaya_service.process.file_events import FileEvents
 from noctaya_service.process.threads import in_daemon_thread
 
 from noctaya_cli.local.adapters.agent import Results, bring_adapters
@@ -22,11 +23,12 @@ from noctaya_cli.local.adapters.sources import note_sources
 from noctaya_cli.local.adapters.verdicts import Judged, VerdictFile
 from noctaya_cli.local.observe.file_watch import SETTLE_TIME
 from noctaya_cli.local.plan.service_plan import AdapterBase, ServicePlan
-from noctaya_cli.models.on_disk.model_files import AdapterFiles, read_adapter_files
+from noctaya_cli.models.on_disk.model_files import AdapterFiles, adapter_places, read_adapter_files
 from noctaya_cli.models.on_disk.mounts import PLAN_SECONDS, MountHangs, hung_paths
 from noctaya_cli.planner.spec import short_digest
 
 INTERVAL: Final = 1.0
+"""The fewest seconds between two looks at the sources."""
 PATHS_PER_SECOND: Final = 100
 """The most that are looked at. With more adapters, the looks are further apart."""
 MAX_WAIT: Final = 10.0
@@ -115,6 +117,8 @@ class Stock:
         """Identifies its build and its command line."""
         self._listed = set[str]()
         self._hung = set[Path]()
+        self._places = set[Path]()
+        """The files and folders whose changes may bring another version."""
         self._base_version = ""
         self._sources: Mapping[str, agent.WantedAdapter] = {}
         self._noted: Mapping[str, agent.WantedAdapter] = self._sources
@@ -202,17 +206,34 @@ class Stock:
 
     async def run(self) -> None:
         """Watch the sources and the cache. The agents are gone when this ends."""
-        with closing(self._folders):
+        files = FileEvents(lambda: self._places | {self._base.directory}, interval=INTERVAL, is_paced=True)
+        with closing(self._folders), files:
             async with asyncio.TaskGroup() as group:
+                group.create_task(self._wake_on(files))
                 while True:
                     self._woken.clear()
+                    places = self._places
                     await self._look_at_cache()
                     if not self.is_paused:
                         await self._check_what_is_due(group)
                     self._publish()
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout(max(INTERVAL, len(self._adapters) / PATHS_PER_SECOND)):
-                            await self._woken.wait()
+                    files.interval = max(INTERVAL, len(self._adapters) / PATHS_PER_SECOND)
+                    if self._places != places or not self._is_settled:
+                        files.wake()
+                    await self._woken.wait()
+
+    async def _wake_on(self, files: FileEvents) -> None:
+        while True:
+            await files.wait()
+            self._woken.set()
+
+    @property
+    def _is_settled(self) -> bool:
+        """Whether there is nothing to do until a file changes."""
+        if self._checks or self._hung or self.is_awaited or not self._adapters:
+            return False
+        kept = {folder for result in self.results.values() for folder in result.kept}
+        return self._listed <= kept and all(each.due == math.inf for each in self._adapters.values())
 
     def _publish(self) -> None:
         before = self.results, self.is_awaited
@@ -315,10 +336,11 @@ class Stock:
         suspects = self._hung & paths
         while True:
             self._hung = await in_daemon_thread(partial(hung_paths, suspects)) if suspects else set()
-            reading = in_daemon_thread(partial(read_adapter_files, paths - self._hung))
+            reading = in_daemon_thread(partial(_read_sources, paths - self._hung))
             with suppress(TimeoutError):
                 async with asyncio.timeout(None if suspects is paths else PLAN_SECONDS):
-                    return await reading
+                    files, self._places = await reading
+                    return files
             suspects = paths
 
     async def _check(self, batch: set[_Adapter]) -> None:
@@ -344,6 +366,12 @@ class Stock:
             batch, key=lambda each: (each.wanted.name not in cached, not each.path, each.wanted.name)
         )
         deliver(await bring_adapters(self._base, [each.wanted for each in queue], progress=progress))
+
+
+def _read_sources(paths: set[Path]) -> tuple[Mapping[Path, AdapterFiles], set[Path]]:
+    """Read the adapters' files, and list what is to be watched for them. A file may be a link."""
+    files = read_adapter_files(paths)
+    return files, adapter_places(paths) | {Path(file) for found in files.values() for file in found}
 
 
 def _with_verdicts(checked: AdapterResult, entries: Sequence[Judged], attempt: str) -> AdapterResult:

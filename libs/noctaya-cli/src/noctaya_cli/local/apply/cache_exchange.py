@@ -14,6 +14,7 @@ from noctaya_api.messages.prompt_cache import RECORD_SUFFIX, SAVING_SUFFIX, UNSA
 from noctaya_service.process.threads import in_daemon_thread
 
 from noctaya_cli.local.directory.machine import write_atomically
+from noctaya_cli.local.journal.changes import Changes
 from noctaya_cli.local.plan.disk_cache import SAVE_PATH
 from noctaya_cli.local.plan.gateway_plan import exchange_folder
 from noctaya_cli.local.plan.service_plan import ContainerPlan, DiskCache, ServicePlan
@@ -137,7 +138,7 @@ class Exchange:
         return exchange_folder(self.directory, self.service) / f"{port}{suffix}"
 
 
-async def sweep_regularly(plans: Callable[[], Sequence[ServicePlan]]) -> None:
+async def sweep_regularly(plans: Callable[[], Sequence[ServicePlan]], changes: Changes) -> None:
     """Sweep the cache now, after each edit and from time to time, until cancelled."""
     clock, before = asyncio.get_running_loop().time, dict[tuple[str, str], int]()
     while True:
@@ -153,5 +154,5 @@ async def sweep_regularly(plans: Callable[[], Sequence[ServicePlan]]) -> None:
         applied = {key: budget for key, budget in budgets.items() if budget or before.get(key) != 0}
         await in_daemon_thread(partial(folders.sweep, applied))
         before = budgets
-        while plans() is swept and clock() < due:  # noqa: ASYNC110 - an edit has no event
-            await asyncio.sleep(EDIT_INTERVAL)
+        while plans() is swept and clock() < due:
+            await changes.wait(at_least=EDIT_INTERVAL, at_most=due - clock())

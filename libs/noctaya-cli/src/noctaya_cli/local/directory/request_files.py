@@ -99,7 +99,17 @@ def asked_services(directory: Path) -> set[str]:
         names = os.listdir(directory)  # noqa: PTH208 - thousands of paths would take longer
     except OSError:
         return set()
-    return {name.rpartition(".")[0] for name in names if name.endswith(_SUFFIXES)}
+    return set(map(service_of, filter(is_request, names)))
+
+
+def is_request(file: str) -> bool:
+    """Tell by its name whether a file of a run's directory is a command's."""
+    return file.endswith(_SUFFIXES)
+
+
+def service_of(file: str) -> str:
+    """Name the service that such a file is for."""
+    return file.rpartition(".")[0]
 
 
 def _text(keep: Keep | None) -> str | None:

@@ -248,6 +248,10 @@ class Gateway:
             changed=self._changed.set,
         )
         self._key_messages = KeyMessages(self._process.log)
+        variables = _usage_settings(machine.directory) | dict(machine.gateway_overrides)
+        named = filter(None, map(variables.get, (names.ENV_USAGE_DATABASE, names.ENV_CLIENT_API_KEY_FILE)))
+        self.telling_files = (self._process.log, *map(Path, named))
+        """The files that change when it has had a request, has something to say, or gets other keys."""
         self._task: asyncio.Task[None] | None = None
 
     @property
@@ -400,6 +404,7 @@ class Gateway:
                 )
                 self._events.emit(EventKind.WARNING, {"text": text}, service=RUN)
             self._write_failed = True
+            self._events.changed()  # the next reading of the numbers tries again
         else:
             self._write_failed = False
 

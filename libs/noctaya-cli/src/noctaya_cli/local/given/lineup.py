@@ -102,6 +102,10 @@ class Lineup:
         """Whether a source has answered since the last `after_edit`."""
         return self.lookups.has_news
 
+    def expects_news(self) -> bool:
+        """Whether a source has answered since then, or is still being asked."""
+        return self.lookups.expects_news
+
     def retry(self) -> None:
         """Have the next `after_edit` ask the sources that failed again."""
         self.lookups.retry()

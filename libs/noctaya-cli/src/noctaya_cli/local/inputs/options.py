@@ -62,6 +62,9 @@ class Editable(Protocol):
     def has_news(self) -> bool:
         """Whether a source has answered since the last `after_edit`."""
 
+    def expects_news(self) -> bool:
+        """Whether a source has answered since then, or is still being asked."""
+
     def retry(self) -> None:
         """Have the next `after_edit` ask the sources that failed again."""
 

@@ -1,6 +1,6 @@
 """The state of a run's manifest files, by which an edit is noticed.
 
-The files are polled. That follows renames, links and network file systems alike, and costs one `stat` a file.
+It follows renames, links and network file systems alike, and costs one `stat` a file.
 """
 
 import stat

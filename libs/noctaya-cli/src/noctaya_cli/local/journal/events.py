@@ -95,10 +95,20 @@ class EventLog:
         self._clock = clock
         self._wall = wall
         self._subscribers: list[Callable[[Event], None]] = []
+        self._observers: list[Callable[[], None]] = []
 
     def subscribe(self, subscriber: Callable[[Event], None]) -> None:
         """`subscriber` is called with every event from now on; it must not raise or block."""
         self._subscribers.append(subscriber)
+
+    def on_change(self, observer: Callable[[], None]) -> None:
+        """`observer` is called after every event from now on, and with each call of `changed`."""
+        self._observers.append(observer)
+
+    def changed(self) -> None:
+        """Say that the state of the run may have changed, also if that is worth no event."""
+        for observer in self._observers:
+            observer()
 
     def emit(
         self,
@@ -115,6 +125,7 @@ class EventLog:
         event = Event(kind, service, now - (wall_now - moment), moment, replica, details or {})
         for subscriber in self._subscribers:
             subscriber(event)
+        self.changed()
 
 
 class EventFile:

@@ -1,7 +1,4 @@
-"""All services of a run, which may come, change and go while it runs.
-
-One lookout watches for all services that rest, so that a model without a replica costs no polling of its own.
-"""
+"""All services of a run, which may come, change and go while it runs."""
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -14,12 +11,10 @@ from noctaya_api.keep import Keep
 
 from noctaya_cli.errors import OptionError
 from noctaya_cli.local.adapters.sources import forget_removed
-from noctaya_cli.local.directory.request_files import asked_services
 from noctaya_cli.local.directory.runs import RunningRemote
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.journal.events import RUN, Event, EventKind, EventLog, note_event
-from noctaya_cli.local.observe.gateway_watch import STATS_INTERVAL
 from noctaya_cli.local.plan.gateway_plan import Route, left_out_route
 from noctaya_cli.local.plan.loading import aliases_by_target, hold_weights
 from noctaya_cli.local.plan.ports import PortPool
@@ -37,10 +32,6 @@ from noctaya_cli.weights.weights_cache import release_others
 
 GATHER_TIME: Final = 0.01
 """Seconds for which the changes of slots are gathered, since each description has all services."""
-FILES_INTERVAL: Final = 0.2
-"""Seconds between two looks for what commands ask."""
-SERVICES_PER_SECOND: Final = 100
-"""The most whose numbers are read. No request waits for this, since the scaler's stream announces it."""
 
 
 def _needs_names(plans: Sequence[ServicePlan], options: RunOptions, absent: Collection[str]) -> bool:
@@ -206,6 +197,7 @@ class Fleet:
 
     def open(self) -> None:
         """The gateway serves the plans that were applied last."""
+        self._events.changed()
         shared = not _gets_every_request(self.plans, self._options, self._absent)
         if shared and not self.url:
             self._events.emit(EventKind.ADDRESS, {"url": self._gateway.url}, service=RUN)
@@ -280,6 +272,7 @@ class Fleet:
     def _publish(self) -> None:
         """Tell the gateway what it serves, and the user how to ask the first model that can answer."""
         self._described.set()
+        self._events.changed()
         self._release_weights()
         # A remote model that replaces a service of its name begins when that service's answers have ended.
         remotes = (Route(plan=plan) for plan in self.plans if plan.remote and plan.name not in self._slots)
@@ -365,42 +358,3 @@ class Fleet:
         for slot in self._slots.values():
             slot.follow()
         self._publish()
-
-
-class Lookout:
-    """Wakes a service when a command asks something of it, or the gateway has other numbers for it.
-
-    `resting` returns the services that rest by their names, and `directory` is the run's.
-    """
-
-    def __init__(
-        self, resting: Callable[[], Mapping[str, LocalService]], *, gateway: Gateway, directory: Path
-    ) -> None:
-        self._resting = resting
-        self._gateway = gateway
-        self._directory = directory
-
-    async def run(self) -> None:
-        """Watch until cancelled."""
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self._follow_commands())
-            group.create_task(self._follow_gateway())
-
-    async def _follow_commands(self) -> None:
-        while True:
-            if asked := asked_services(self._directory):
-                resting = self._resting()
-                for name in asked & resting.keys():
-                    resting[name].wake()
-            await asyncio.sleep(FILES_INTERVAL)
-
-    async def _follow_gateway(self) -> None:
-        while True:
-            if self._resting():
-                was_slow = self._gateway.slow
-                listing = await self._gateway.all_stats()
-                found = listing.services if listing else {}
-                for name, service in self._resting().items():
-                    if was_slow or self._gateway.slow or found.get(name) != service.stats:
-                        service.wake()
-            await asyncio.sleep(max(STATS_INTERVAL, len(self._resting()) / SERVICES_PER_SECOND))

@@ -9,10 +9,13 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from noctaya_api.duration import format_duration
+from noctaya_core.manifests.files import STANDARD_INPUT, is_manifest
 from noctaya_core.manifests.loading import ManifestError
+from noctaya_service.process.file_events import FileEvents
 from noctaya_service.process.threads import in_daemon_thread
 
 from noctaya_cli.errors import OptionError
@@ -29,6 +32,7 @@ from noctaya_cli.local.reload.withdrawal import is_read, still_sent, withdraw, w
 from noctaya_cli.models.file.remote import is_loopback
 
 POLL_INTERVAL = 0.25
+"""The fewest seconds between two looks at the files."""
 SETTLE_TIME = 0.5
 """Seconds for which the files must be unchanged before they are read."""
 LONG_SETTLE_TIME = 2.0
@@ -224,11 +228,24 @@ class Reloader:
         }
 
     async def run(self) -> None:
-        """Look until cancelled."""
-        while True:
-            await asyncio.sleep(POLL_INTERVAL)
-            async with self._planning:
-                await self.look()
+        """Look whenever the files or the run change, or something is due, until cancelled."""
+        with FileEvents(self._paths, interval=POLL_INTERVAL, counts=is_manifest, is_paced=True) as files:
+            self._events.on_change(files.wake)  # a download may have failed
+            while True:
+                await files.wait(self._seconds_until_due())
+                async with self._planning:
+                    await self.look()
+
+    def _paths(self) -> list[Path]:
+        """List each file too, since one that is a link changes without an event in its folder."""
+        return [path for path in (*self._watched, *self._seen.files) if path != STANDARD_INPUT]
+
+    def _seconds_until_due(self) -> float:
+        if self._due != math.inf:
+            return self._due - self._clock()
+        if self.options.models_file and self.options.lineup and self.options.lineup.expects_news():
+            return 0.0
+        return self._retry_at - self._clock()
 
     async def replan(
         self,
@@ -380,6 +397,7 @@ class Reloader:
         self._due, refused = self._clock() + RETRY_INTERVAL, self._seen
         reason = "\n".join((reason, *await self._withdraw()))
         self._settled = refused
+        self._events.changed()
         if reason == self._refusal:
             return
         self._refusal = reason
@@ -412,6 +430,7 @@ class Reloader:
             if text not in earlier_warnings:
                 self._emit(EventKind.WARNING, text=text)
         self._refusal, self._settled = "", self._applied
+        self._events.changed()
 
     def _report(self, changes: Changes) -> None:
         self._emit(

@@ -1,13 +1,11 @@
 """Log files of processes: their last line, new lines for `--logs`, and a bound on their size."""
 
-import asyncio
 import shutil
 from collections.abc import Callable
 from pathlib import Path
 
 from noctaya_core.engine.errors import MAX_LOG, error_line
 
-POLL = 0.2
 CHUNK = 65_536
 LINE_LIMIT = 1 << 20
 """Bytes of a line that is kept until its end comes."""
@@ -69,12 +67,6 @@ class LogFollower:
         self._show = show
         self._offset = 0
         self._partial = b""
-
-    async def run(self) -> None:
-        """Follow until cancelled. A file that doesn't exist yet is waited for."""
-        while True:
-            delay = 0.0 if self.read() else POLL  # a flood leaves time for everything else
-            await asyncio.sleep(delay)
 
     def read(self) -> bool:
         """Show what has been appended; False when there was nothing new."""

@@ -1,6 +1,7 @@
 """How a run is shown: a live picture on a terminal, plain lines with times everywhere else."""
 
 import asyncio
+import signal
 import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
@@ -15,6 +16,7 @@ from rich.console import Console, ConsoleOptions, Group, RenderableType, RenderR
 from rich.live import Live
 from rich.text import Text
 
+from noctaya_cli.local.journal.changes import Changes
 from noctaya_cli.local.journal.events import RUN, Event, EventKind
 from noctaya_cli.local.journal.timeline import Activation, TimelineRecorder
 from noctaya_cli.local.report.sentences import describe_in_lines, progress_parts
@@ -37,6 +39,8 @@ STYLE = {
 }
 OTHER_STYLE = ("◌", "yellow")
 REFRESH = 0.25
+REFRESH_AT_REST = 60.0
+"""Seconds until the picture is drawn again while nothing changes, for the ages in it."""
 RECENT = 6
 PRINTED = {
     EventKind.NOTE: "dim",
@@ -230,15 +234,16 @@ class LiveView:
         """Print a line of a process above the picture."""
         self._console.print(Text(f"{source}: ", style="dim").append(plain(text)))
 
-    async def run(self) -> None:
+    async def run(self, changes: Changes) -> None:
         """Draw until cancelled; the last picture stays on the screen."""
+        asyncio.get_running_loop().add_signal_handler(signal.SIGWINCH, changes.note)
         with Live(
             console=self._console, auto_refresh=False, redirect_stdout=False, redirect_stderr=False
         ) as live:
             try:
                 while True:
                     live.update(self.picture(), refresh=True)
-                    await asyncio.sleep(REFRESH)
+                    await changes.wait(at_least=REFRESH, at_most=REFRESH_AT_REST)
             finally:
                 live.update(self.picture(), refresh=True)
 

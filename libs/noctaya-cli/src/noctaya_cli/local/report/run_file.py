@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
 from collections.abc import Callable, Mapping, Sequence
@@ -11,10 +10,11 @@ from typing import Any, Final
 
 from noctaya_cli.local.directory.machine import ControlFile
 from noctaya_cli.local.directory.runs import FILE, RunState, born
+from noctaya_cli.local.journal.changes import Changes
 from noctaya_cli.local.report.status import ServiceStatus
 
 INTERVAL: Final = 0.25
-"""Seconds between two looks for something new to write."""
+"""Seconds between two looks for something new to write, while things change."""
 
 
 class RunFile:
@@ -32,7 +32,7 @@ class RunFile:
         self._fields = fields
         self._dumps: dict[str, tuple[ServiceStatus, dict[str, Any]]] = {}
 
-    async def run(self) -> None:
+    async def run(self, changes: Changes) -> None:
         """Write what is new until cancelled."""
         written, pid = None, os.getpid()
         began = born(pid)
@@ -45,7 +45,9 @@ class RunFile:
                 self._file.tell(text + "\n")
                 written = document
             self._file.retry()
-            await asyncio.sleep(INTERVAL)
+            if not self._file.is_written:
+                changes.note()
+            await changes.wait(at_least=INTERVAL)
 
     def _services(self) -> list[dict[str, Any]]:
         """Dump each service. A service that rests has the same snapshot, which is dumped only once."""

@@ -55,8 +55,29 @@ def read_model_files(paths: Iterable[Path]) -> ModelFiles:
 
 def read_adapter_files(paths: Iterable[Path]) -> Mapping[Path, AdapterFiles]:
     """Do the same for adapters. A trainer's checkpoints count only while it has saved no result."""
-    places = {path: path.parent if path.name in {CONFIG, WEIGHTS} else path for path in paths}
-    return {path: _adapter_stamps(str(place), depth=_ADAPTER_DEPTH) for path, place in places.items()}
+    return {path: _adapter_stamps(str(_adapter_place(path)), depth=_ADAPTER_DEPTH) for path in paths}
+
+
+def adapter_places(paths: Iterable[Path]) -> set[Path]:
+    """List the sources of adapters, and the folders below them in which `read_adapter_files` may look."""
+    level = set(map(_adapter_place, paths))
+    places = set(level)
+    for _ in range(_ADAPTER_DEPTH):
+        level = {folder for place in level for folder in _subfolders(place)}
+        places |= level
+    return places
+
+
+def _adapter_place(path: Path) -> Path:
+    return path.parent if path.name in {CONFIG, WEIGHTS} else path
+
+
+def _subfolders(place: Path) -> list[Path]:
+    try:
+        with os.scandir(place) as listing:
+            return [Path(each) for each in listing if not each.name.startswith(".") and each.is_dir()]
+    except (OSError, ValueError):
+        return []
 
 
 def as_known(files: ModelFiles, known: ModelFiles) -> ModelFiles:
