@@ -330,8 +330,7 @@ class Check:
         if known and problem.reason != CommandReason.ENGINE_FAILED:
             return verdict.published(f"{problem.reason}: {known.meaning}", known.action)
         code = field(view.stored, "status", "lastFailure").get("exitCode")
-        message = f"exit code {code}: {problem.message}" if code else problem.message
-        return verdict.published(f"{problem.reason}: {_public_cause(message)}")
+        return verdict.published(f"{problem.reason}: {_public_cause(problem.message, exit_code=code)}")
 
 
 def _public_error(error: ClusterError) -> str:
@@ -341,10 +340,11 @@ def _public_error(error: ClusterError) -> str:
     return f"{type(error).__name__}: {_public_cause(str(error))}"
 
 
-def _public_cause(message: str) -> str:
+def _public_cause(message: str, *, exit_code: int | None = None) -> str:
     """Name the exit code and the known cause in a message, and quote nothing else of it."""
     cause = known_cause(message)
-    return "; ".join([*_EXIT.findall(message)[:1], f"{cause.name}: {cause.remedy}" if cause else SEE_TEXT])
+    ending = [f"exit code {exit_code}"] if exit_code else _EXIT.findall(message)[:1]
+    return "; ".join([*ending, f"{cause.name}: {cause.remedy}" if cause else SEE_TEXT])
 
 
 def _checkable(control: Control, name: str) -> ServiceView:
