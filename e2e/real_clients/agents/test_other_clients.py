@@ -120,7 +120,8 @@ def test_the_context_of_one_slot_is_stated_asleep_and_a_longer_chat_is_reported(
         body = {"model": "halves", "messages": messages, "stream": False, "options": {"num_predict": 1}}
         assert desk.client.post(f"{root_of(desk)}/api/chat", json=body).json()["prompt_eval_count"] < 100
     assert stated() == {512}
-    assert "llamacpp:prompt_tokens_total" in desk.client.get(f"{root_of(desk)}/metrics?model=halves").text
+    metrics = desk.client.get(f"{root_of(desk)}/noctaya/engine/metrics?model=halves")
+    assert "llamacpp:prompt_tokens_total" in metrics.text
     text = warning_with(desk, "lost the oldest 2 of its 3 messages")
     until(lambda: is_explained(desk, "halves", text))
 

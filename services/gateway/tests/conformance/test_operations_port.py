@@ -50,7 +50,7 @@ async def test_the_pages_move_and_no_client_port_names_a_tenant(serve: Serve, tm
     seen = len(backend.calls)
 
     for port in (gateway.port, *gateway.own_ports.values()):
-        for page in PAGES:
+        for page in (*PAGES, b"/noctaya/engine/metrics"):
             for headers in ([], KEY):
                 reply = await ask(port, b"GET", page + b"?model=secret-7b", headers=headers, body=None)
                 assert (reply.status, reply.json()["error"]["code"]) == (404, "not_found")

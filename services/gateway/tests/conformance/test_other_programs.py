@@ -17,6 +17,7 @@ from .harness.services import ServicesRig, chat
 
 HOSTS = (b"shared", b"own.test")
 KEY: list[Header] = [(b"Authorization", b"Bearer sk-all")]
+ENGINE_METRICS = b"/noctaya/engine/metrics"
 DIGEST, OTHER_DIGEST = "ab" * 32, "cd" * 32
 
 
@@ -86,13 +87,15 @@ async def test_the_list_and_an_engines_metrics_need_the_same_key_as_v1(serve: Se
 
     for key, status in ((b"sk-wrong", 401), (b"sk-limited", 403), (b"sk-all", 200)):
         reply = await rig.gateway.ask(
-            b"GET", b"/metrics?model=chat", body=None, headers=[(b"x-api-key", key)]
+            b"GET", ENGINE_METRICS + b"?model=chat", body=None, headers=[(b"x-api-key", key)]
         )
         assert (reply.status, b"noctaya_gateway" in reply.data) == (status, False)
     assert [call.head.target for call in engine.calls] == [b"/metrics?model=chat"]
-    await get(rig, b"/metrics?model=asleep", status=503)
-    for target in (b"/metrics", b"/metrics?model=", b"/metrics?my_model=chat"):
-        assert b"noctaya_gateway" in (await rig.gateway.ask(b"GET", target, body=None)).data
+    await get(rig, ENGINE_METRICS + b"?model=asleep", status=503)
+    await get(rig, ENGINE_METRICS, b"asleep.test", status=503)
+    assert [each.demand for each in (await rig.services()).values()] == [0, 0]
+    for name in (b"chat", b"asleep", b"stranger"):  # a scraper's parameter changes nothing
+        assert b"noctaya_gateway" in (await rig.gateway.ask(b"GET", b"/metrics?model=" + name, body=None)).data
 
 
 async def test_an_unknown_program_keeps_its_own_models_path(serve: Serve) -> None:

@@ -9,9 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import re
 import urllib.parse
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from noctaya_service.process._bounded_protocol import abandon
 from uvicorn.protocols.http.flow_control import FlowControl
@@ -35,14 +34,20 @@ PATHS = frozenset(
     )
 )
 """Exact paths that are the gateway's own; anything else belongs to the backend."""
-_OF_AN_ENGINE = re.compile(rb"/metrics\?(?:.*&)?model=[^&]")
+_ENGINE: Final = b"/noctaya/engine"
+_ENGINE_METRICS: Final = _ENGINE + b"/metrics"
+"""Stands for an engine's `/metrics`, since that path is the gateway's own."""
 
 
 def is_operation(request: Request, hides_metrics: bool) -> bool:
-    """True for one of the gateway's own paths. `/metrics?model=NAME` is the engine's, unless it is hidden."""
-    if request.target.partition(b"?")[0] not in PATHS:
-        return False
-    return hides_metrics or not (request.method in (b"GET", b"HEAD") and _OF_AN_ENGINE.match(request.target))
+    """True for one of the gateway's own paths, and for that of an engine's metrics if it is hidden."""
+    path = request.path
+    return path in PATHS or (hides_metrics and path == _ENGINE_METRICS)
+
+
+def engine_target(request: Request) -> bytes:
+    """Return the target that a request has for its engine."""
+    return request.target.removeprefix(_ENGINE) if request.path == _ENGINE_METRICS else request.target
 
 
 class Connection(Protocol):

@@ -22,6 +22,7 @@ from noctaya_gateway.backends.response_head import MalformedResponseError
 from noctaya_gateway.bodies.body import MEBIBYTE
 from noctaya_gateway.catalogue.ollama import MANAGEMENT_PATHS
 from noctaya_gateway.client.conversation import Client, ModelConversation
+from noctaya_gateway.client.operation import engine_target
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import HEARTBEAT
 from noctaya_gateway.client.wire import lines_of, without
@@ -137,9 +138,11 @@ class Exchange:
             transaction.body.charge(service.budget)
             if request.fault is not None:
                 raise request.fault
-            if request.safe and (reply := answer_open(service, request, draining=context.draining)):
-                self.reply(reply, cors=False)
-                return
+            if request.safe:
+                request.target = engine_target(request)
+                if reply := answer_open(service, request, draining=context.draining):
+                    self.reply(reply, cors=False)
+                    return
             if (key := transaction.key) is None:
                 key = transaction.key = service.auth.check(request.credentials)
             if key is not None and key.models is not None:
