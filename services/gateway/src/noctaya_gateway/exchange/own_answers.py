@@ -14,12 +14,13 @@ from noctaya_gateway.catalogue import ollama
 from noctaya_gateway.catalogue.model_names import SHORT_LIST_PATH, State, answer_check, is_check
 from noctaya_gateway.client.request import Request
 from noctaya_gateway.client.responses import Reply
-from noctaya_gateway.errors import BadRequest, GatewayError, ObjectNotFound, StaysLoaded
+from noctaya_gateway.errors import BadRequest, GatewayError, ObjectNotFound, PageNotFound, StaysLoaded
 from noctaya_gateway.exchange.stored import may_return, stored_path
 from noctaya_gateway.services.inference import MAIN_PATHS, wrong_task
 from noctaya_gateway.services.service import Service
 
 _READS: Final = (b"GET", b"HEAD")
+_COHERE_EMBED: Final = b"/v2/embed"
 _KNOWN_ENGINES: Final = ("llamacpp", "vllm", "sglang", "ollama")
 
 
@@ -53,7 +54,7 @@ def own_answer(
 
     Raises:
         GatewayError: the request names no model or object of this service, is for another task, would
-            wake it with broken JSON, or may not unload it.
+            wake it in vain, or may not unload it.
     """
     path, models = request.target.partition(b"?")[0], service.models
     # `ollama stop` unloads every kind of model by a request to generate.
@@ -65,6 +66,8 @@ def own_answer(
     if not service.ready:
         if not (request.wakes or may_return(service)) and (stored := stored_path(request)):
             raise ObjectNotFound(stored, on_standby=service.state is State.STANDBY)
+        if path == _COHERE_EMBED and _lacks_cohere_embed(service):
+            raise PageNotFound("This model's engine has no /v2/embed. Use POST /v1/embeddings.")
         # An engine that runs refuses a broken body itself; none is started for that.
         if body.whole and body.received and _declares_json(request, path) and (fault := syntax_error(body)):
             raise BadRequest(fault)
@@ -100,6 +103,13 @@ def answer_pull(service: Service, body: RequestBody) -> Reply | None:
 def may_run_ollama(service: Service) -> bool:
     """Tell whether the service may have an engine that answers Ollama's routes itself."""
     return service.remote is None and service.standby is None and service.models.may_be_ollama
+
+
+def _lacks_cohere_embed(service: Service) -> bool:
+    """Tell whether a start would only end in 404. The owner knows better, and a fallback may have it."""
+    if service.fallback is not None or _COHERE_EMBED.decode() in service.settings.wake_paths:
+        return False
+    return service.models.engine in ("llamacpp", "ollama")
 
 
 def _has_unknown_names(service: Service) -> bool:
