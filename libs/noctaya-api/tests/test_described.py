@@ -29,6 +29,13 @@ def test_a_long_template_costs_a_clusters_description_only_its_prompts() -> None
     assert described({"size": 7, "system": "Arr.", "template": "x" * 5000}) == ModelDescription(size=7)
 
 
+def test_a_model_with_a_digest_says_whether_its_flags_name_adapters() -> None:
+    annotation, flags = {"digest": "ab" * 32}, ("--lora-modules", "sql=/sql")
+    assert described(annotation, *flags).names_adapters
+    assert not described(annotation, "--served-model-name", "a", "b").names_adapters
+    assert described({}, *flags) == NO_DESCRIPTION
+
+
 def test_an_edit_of_the_flags_or_the_runtime_overrules_the_annotation() -> None:
     annotation = {"engine": "vllm", "capabilities": ["completion", "vision"], "size": 7}
     assert described(annotation).capabilities == ("completion", "vision")

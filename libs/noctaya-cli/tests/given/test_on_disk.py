@@ -317,6 +317,17 @@ def test_the_gateway_learns_what_the_model_can_do_as_it_is_served(host: Host) ->
     assert on_ollama.digest != plain.digest
 
 
+def test_the_gateway_learns_which_models_of_one_file_are_started_alike(host: Host) -> None:
+    host.install("llama-server")
+    host.write("a.gguf")
+    settings = ("", "priority: 1", "context: 3000", "args: [--temp, '0']", "env: {LLAMA_ARG_THINK: none}")
+    models = ", ".join(f"m{number}: {{source: a.gguf, {each}}}" for number, each in enumerate(settings))
+    host.write("models.yaml", f"models: {{{models}}}".encode())
+    first, twin, *others = (plan.endpoint.served.description.launch for plan in host.plans("models.yaml"))
+    assert first == twin
+    assert len({first, *others}) == 4
+
+
 def test_the_gateway_learns_the_template_and_system_prompt_that_ollama_applies(host: Host) -> None:
     def prompts(*arguments: str) -> tuple[int, str, str]:
         (plan,) = host.plans("ollama://llama3:8b", *arguments)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from pathlib import Path
 from typing import Any
 
 import pytest
 from noctaya_gateway.catalogue.entries import CONTEXT_MEMBERS
-from noctaya_kit import eventually
 
 from .conftest import Serve
 from .harness.backend import Call
@@ -95,7 +95,8 @@ async def test_the_list_and_an_engines_metrics_need_the_same_key_as_v1(serve: Se
     await get(rig, ENGINE_METRICS, b"asleep.test", status=503)
     assert [each.demand for each in (await rig.services()).values()] == [0, 0]
     for name in (b"chat", b"asleep", b"stranger"):  # a scraper's parameter changes nothing
-        assert b"noctaya_gateway" in (await rig.gateway.ask(b"GET", b"/metrics?model=" + name, body=None)).data
+        reply = await rig.gateway.ask(b"GET", b"/metrics?model=" + name, body=None)
+        assert b"noctaya_gateway" in reply.data
 
 
 async def test_an_unknown_program_keeps_its_own_models_path(serve: Serve) -> None:
@@ -111,6 +112,22 @@ async def test_an_unknown_program_keeps_its_own_models_path(serve: Serve) -> Non
     assert (await get(rig, b"/models", b"own.test"))["data"][0]["id"] == "speech"
 
 
+async def test_coheres_embed_wakes_only_an_engine_that_may_have_it(serve: Serve) -> None:
+    rig = serve()
+    await rig.add("lacks", healthy=False, **described(engine="llamacpp"))
+    await rig.add("wrapped", healthy=False, wakePaths=["/v2/embed"], **described(engine="llamacpp"))
+    await rig.add("has", healthy=False, **described(engine="vllm"))
+    await rig.gateway.start()
+    reply = await rig.gateway.ask(target=b"/v2/embed", body=chat("lacks"))
+    assert (reply.status, b"/v1/embeddings" in reply.data) == (404, True)
+    assert not (await rig.services())["lacks"].demand
+    for name in ("wrapped", "has"):
+        held = asyncio.ensure_future(rig.gateway.ask(target=b"/v2/embed", body=chat(name)))
+        await rig.shows(name, held=1)
+        await rig.set_healthy(**{name: True})
+        assert (await held).status == 200
+
+
 async def digests(rig: ServicesRig, host: bytes = b"shared") -> dict[str, str]:
     models = (await get(rig, b"/api/tags", host))["models"]
     return {model["name"].removesuffix(":latest"): model["digest"] for model in models}
@@ -122,11 +139,17 @@ async def test_only_names_that_answer_differently_have_different_digests(serve: 
         {"name": "sql", "adapter": {}},
         {"name": "same"},
     ]
+    usual = described(digest=DIGEST, launch="usual")
     services: dict[str, dict[str, Any]] = {
-        "base": {"variants": {"variants": variants}, "aliases": ["gpt"], **described(digest=DIGEST)},
-        "other": {"models": ["other", "lora"], **described(digest=OTHER_DIGEST)},
-        "long": {"hosts": ["own.test"], **described(digest=DIGEST, context=9000)},
+        "base": {"variants": {"variants": variants}, "aliases": ["gpt"], **usual},
+        "other": {"models": ["other", "lora"], **described(digest=OTHER_DIGEST, namesAdapters=True)},
+        "long": {"hosts": ["own.test"], **described(digest=DIGEST, launch="long")},
+        "twin": {"models": ["twin", "second"], **usual},
+        "long-twin": described(digest=DIGEST, launch="long"),
+        "another": described(digest=DIGEST),
     }
+    for second, fields in enumerate(services.values()):
+        fields["created"] = f"2026-01-01T00:00:0{second}Z"
     for rank, name in enumerate(("other", "base")):
         services[name]["aliasRanks"] = {"any": rank}
     rig = serve()
@@ -137,11 +160,13 @@ async def test_only_names_that_answer_differently_have_different_digests(serve: 
     assert [alone[name] for name in ("base", "gpt", "same", "other")] == [*[DIGEST] * 3, OTHER_DIGEST]
     assert len({alone[name] for name in ("base", "terse", "sql", "other", "lora", "any")}) == 6
 
-    await rig.add("long", healthy=False, **services["long"])
-    await rig.shows("long", pending=0)
+    for name in list(services)[2:]:
+        await rig.add(name, healthy=False, **services[name])
+        await rig.shows(name, pending=0)
     together = await digests(rig)
-    assert (together["gpt"], together["other"]) == (together["base"], OTHER_DIGEST)
-    assert len(set(together.values())) == 7
+    assert {name: together[name] for name in alone} == alone
+    assert [together[name] for name in ("twin", "second", "long-twin")] == [DIGEST, DIGEST, together["long"]]
+    assert len(set(together.values())) == 8
     assert await digests(rig, b"own.test") == {"long": together["long"]}
 
     restarted = serve()
@@ -152,12 +177,6 @@ async def test_only_names_that_answer_differently_have_different_digests(serve: 
     assert await digests(restarted) == together
     await restarted.set_healthy(long=True)
     assert (await get(restarted, b"/api/ps"))["models"][0]["digest"] == together["long"]
-
-    async def is_as_before() -> bool:
-        return await digests(rig) == alone
-
-    rig.remove("long")
-    await eventually(is_as_before)
 
 
 SPELLINGS = (

@@ -39,6 +39,10 @@ class ModelDescription(BaseModel):
     parameter_size: _Text = ""
     quantization: _Text = ""
     digest: Annotated[str, Field(pattern="^([0-9a-f]{64})?$")] = ""
+    launch: _Text = ""
+    """A hash of how the engine is started, but for its names. Empty if that is unknown."""
+    names_adapters: bool = False
+    """Whether the engine's flags load adapters, so that a further served name may answer differently."""
     size: _Count = 0
     """Bytes of the weights."""
     memory: _Count = 0

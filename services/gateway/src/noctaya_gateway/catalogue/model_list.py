@@ -43,7 +43,7 @@ class Shared(NamedTuple):
     """What a service has in common with other services of its gateway."""
 
     key: str = ""
-    """Its `namespace/name`, if another service has the same weights; else empty."""
+    """The oldest service that answers like it; empty if no older one has its weights and other settings."""
     aliases: frozenset[str] = frozenset()
     """Those that have further targets."""
 
@@ -200,7 +200,15 @@ class ModelList:
         engine_name = self.names.for_engine(name).removesuffix(LATEST)
         is_main = engine_name in (self.names.main.removesuffix(LATEST), *about.source_names)
         # Ollama's own digests already tell its models apart.
-        return service if is_main or not about.digest else (*service, "model", engine_name)
+        if is_main or not about.digest or self._is_second_name(engine_name):
+            return service
+        return (*service, "model", engine_name)
+
+    def _is_second_name(self, engine_name: str) -> bool:
+        """Tell whether the engine serves its main model under this name too."""
+        if self.engine == "ollama" or self.entry(engine_name).members.get("parent"):
+            return False
+        return engine_name in self.names.served and not self.description.names_adapters
 
     def tag_names(self, ids: Collection[str]) -> list[str]:
         """Choose those of `ids` that Ollama's lists have: no second spelling, and no name of the source.

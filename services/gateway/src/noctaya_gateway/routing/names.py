@@ -178,6 +178,11 @@ class Names:
         """Whether some alias has several targets."""
         return bool(self._names.lists or self._patterns.lists)
 
+    def oldest_first(self) -> list[str]:
+        """List the keys of all services by their age. Those that are leaving come last."""
+        entries = self._entries
+        return sorted(entries, key=lambda key: (entries[key].document.leaving, entries[key].age, key))
+
     def is_list(self, name: str) -> bool:
         """Tell whether `name` is an alias with several targets."""
         return name in self._names.lists

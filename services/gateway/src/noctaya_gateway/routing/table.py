@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
@@ -168,11 +167,17 @@ class ServiceTable:
         self.changed()
 
     def _mark_shared(self) -> None:
-        """Tell each service which weights and aliases others have too, since its digests must differ then."""
-        users = Counter(service.models.description.digest for service in self if not service.leaving)
-        for service in self:
-            key = service.key if users[service.models.description.digest] > 1 else ""
-            service.models.shared = Shared(key, frozenset(filter(self._names.is_list, service.names.aliases)))
+        """Tell each service how its digests must differ. The oldest with some weights keeps their digest."""
+        first_with_weights: dict[str, str] = {}
+        first_alike: dict[tuple[str, str], str] = {}
+        for key in self._names.oldest_first():
+            if (service := self._services.get(key)) is None:
+                continue
+            about = service.models.description
+            first = first_with_weights.setdefault(about.digest, key)
+            alike = first_alike.setdefault((about.digest, about.launch or key), key)
+            aliases = frozenset(filter(self._names.is_list, service.names.aliases))
+            service.models.shared = Shared("" if alike == first else alike, aliases)
 
     def _shared_cors(self) -> Cors:
         """Allow each page that some service allows, since a preflight names no model."""

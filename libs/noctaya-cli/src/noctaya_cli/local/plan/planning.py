@@ -5,6 +5,7 @@ Everything that a cluster would provide and this machine doesn't has to be given
 is refused with a message that says how; what is merely different becomes a note.
 """
 
+import hashlib
 import math
 import os
 import shutil
@@ -370,6 +371,8 @@ def _plan_served_model(
     family = runtime.spec.family
     name, *others = engine.models or [""]
     description = describe_model(service, family, line)
+    if description.digest:
+        description = description.model_copy(update={"launch": _launch_hash(service, engine)})
     return ServedModel(
         name=name,
         other_names=tuple(each for each in others if "," not in each),  # a gateway splits the list at commas
@@ -378,6 +381,13 @@ def _plan_served_model(
         tasks=served_tasks(service.spec.model.task, family, line),
         description=description.model_copy(update={"sleep_after": idle_seconds(service.spec.scaling)}),
     )
+
+
+def _launch_hash(service: LLMService, engine: EnginePlan) -> str:
+    """Hash what decides a model's answers beside its weights. Its names don't."""
+    own_names = {service.name, *engine.models}
+    words = [word for word in (*engine.command, *engine.args) if word not in own_names]
+    return hashlib.sha256(repr((words, engine.env, service.spec.runtime.files)).encode()).hexdigest()
 
 
 def _plan_line(service: LLMService, family: Family, provisions: Provisions, line: CommandLine) -> LinePlan:
