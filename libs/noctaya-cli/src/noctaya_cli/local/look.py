@@ -7,8 +7,9 @@
 Whatever happens to a service only wakes it, in observe/inbox.py. The look then runs by itself and waits for
 nothing. An effect that changes a fact wakes the service again, and the next look follows at once.
 
-As on a cluster, two others start and stop replicas beside it: scaling/keda.py by demand, within the bounds
-that a look sets, and scaling/rotation.py by the room on the machine.
+As on a cluster, others start and stop replicas beside it: scaling/keda.py by demand, within the bounds that a
+look sets, and scaling/rotation.py by the room on the machine. scaling/overrides.py ends them for
+`noctaya stop`, and observe/file_watch.py when their weights are overwritten.
 """
 
 from collections.abc import Callable
