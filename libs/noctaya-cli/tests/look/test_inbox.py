@@ -43,7 +43,7 @@ async def test_the_error_of_a_look_reaches_the_service_and_leaves_no_replica_wai
     inbox = Inbox(OPEN, Mock(side_effect=OSError("no port is left")))
     await inbox.heard()
     with pytest.raises(OSError, match="no port is left"):
-        await inbox.raise_failure()
+        inbox.raise_failure()
 
 
 async def test_a_closed_service_makes_its_last_look_and_no_further_one() -> None:

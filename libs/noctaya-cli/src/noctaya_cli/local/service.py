@@ -268,7 +268,6 @@ class LocalService:
         """Scale and watch until cancelled. Raises whatever breaks a look."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._executor.keda.listen(), name=f"{self.plan.name} keda")
-            group.create_task(self._inbox.raise_failure())
             await self._look.polls.run()
 
     async def close(self) -> None:

@@ -71,7 +71,7 @@ class Reporter:
     def publish(self, facts: Facts, judgment: Judgment, replicas: ReplicaSet, *, waits: bool) -> None:
         """Record the state that a look leaves. `waits` is whether a replica waits for room."""
         orders = facts.orders
-        if not orders.has_opened:
+        if not (orders.has_opened or facts.replicas):  # a waiting request may start one before it opens
             return
         if orders.is_open and not facts.live and not facts.demand.replicas:
             self.end_activation()

@@ -43,7 +43,7 @@ class Inbox:
         self._is_scheduled = self._is_closed = False
         self._awake = asyncio.Event()
         self._settled = asyncio.Event()
-        self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._failure: Exception | None = None
 
     # For callbacks
 
@@ -136,9 +136,11 @@ class Inbox:
         finally:
             self._settled.set()
 
-    async def raise_failure(self) -> None:
-        """Wait until a look fails, and raise its error."""
-        await asyncio.shield(self._failure)
+    def raise_failure(self) -> None:
+        """Raise the error of the first look that has failed since the last call, if one has."""
+        failure, self._failure = self._failure, None
+        if failure is not None:
+            raise failure
 
     def close(self) -> None:
         """Make the last looks. After them, the service's files belong to its successor."""
@@ -150,6 +152,6 @@ class Inbox:
         try:
             self.look_now()
         except Exception as error:
-            if self._failure.done():
-                raise
-            self._failure.set_exception(error)
+            if self._failure is not None:
+                raise  # the event loop logs it
+            self._failure = error

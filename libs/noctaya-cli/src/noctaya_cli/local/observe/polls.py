@@ -34,9 +34,9 @@ class Polls:
     longest_rest: float = LONGEST_REST
 
     async def run(self) -> None:
-        """Poll and rest until cancelled."""
+        """Poll and rest until cancelled. Raises whatever breaks a look."""
         while True:
-            await self.inbox.settled()
+            await self._until_looked()
             if self.use is not Use.IN_USE:
                 await self._read()
             if self.use is Use.UNUSED:
@@ -60,4 +60,8 @@ class Polls:
         for replica in self.replicas.replicas:
             await asyncio.to_thread(bound_size, replica.log)
         await self.listeners.look(self.replicas.replicas)
+        await self._until_looked()
+
+    async def _until_looked(self) -> None:
         await self.inbox.settled()
+        self.inbox.raise_failure()
