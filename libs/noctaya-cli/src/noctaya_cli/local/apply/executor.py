@@ -117,12 +117,14 @@ class Executor:
         if self.claim is not None:
             memory = self.supervision.host_memory() if self.supervision else plan.turns.memory
             self.claim.update(replace(plan.turns, memory=memory))
+        wanted_before = self.scaling.replicas
         wanted = self.scaling.schedule(
             bounds.minimum, asleep=bounds.is_held, pinned=bounds.pinned, yielding=bounds.is_yielding
         )
         self._scale(wanted)
         self.keda.poll_now()
-        self.inbox.wake()  # the phase depends on the minimum
+        if wanted or wanted_before:
+            self.inbox.wake()  # the phase depends on what is wanted
 
     def _note_verdicts(self, examination: Examination) -> None:
         self.replicas.note_answers(examination.stats)

@@ -37,7 +37,7 @@ _GRANTING_SWITCHES: Final = frozenset({"--privileged", "-P", "--publish-all", "-
 
 def is_same_revision(one: ServicePlan, other: ServicePlan) -> bool:
     """Tell whether two plans run the same engine on the same weights."""
-    return (one.engine, one.weights) == (other.engine, other.weights)
+    return one is other or (one.engine, one.weights) == (other.engine, other.weights)
 
 
 def find_obstacle(good: ServicePlan, wanted: ServicePlan) -> str:
