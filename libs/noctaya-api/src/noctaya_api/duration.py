@@ -6,6 +6,7 @@ server: 64-bit nanoseconds, about 292 years.
 """
 
 import re
+from functools import lru_cache
 from typing import Final
 
 _NANOSECONDS: Final = {
@@ -23,6 +24,7 @@ _SECOND: Final = 1_000_000_000
 _LIMIT: Final = 2**63
 
 
+@lru_cache(maxsize=256)  # each service has the same few defaults
 def parse_duration_ns(text: str) -> int:
     """Nanoseconds of a Go duration; digits below a nanosecond are cut off.
 

@@ -200,6 +200,7 @@ class Computer:
             patch.dict(os.environ, variables, clear=True),
             patch("noctaya_cli.local.plan.threads.thread_limit", lambda: 0),
             patch.object(threading.Thread, "start", threading.Thread.run),
+            patch("noctaya_cli.models.on_disk.mounts.IDLE_SECONDS", 0),
             patch.object(probing.ProbeClient, "_http_get", self._get_health),
             patch.object(process.Gateway, "_get", lambda _, page, only: self.gateway.read(page, only)),
             patch.multiple(

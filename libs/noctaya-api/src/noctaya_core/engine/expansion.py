@@ -17,6 +17,8 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
 
 def substitute(text: str, lookup: Callable[[str], str | None]) -> str:
     """`text` with every reference replaced for which `lookup` has a value."""
+    if "$" not in text:
+        return text
 
     def replacement(match: re.Match[str]) -> str:
         value = "$" if match[0] == "$$" else lookup(match[1])

@@ -42,11 +42,14 @@ class CommandLine:
     def values(self, option: Option) -> list[str]:
         """Each value of an option, the variable's first."""
         inherited = [self.env[option.variable]] if option.variable in self.env else []
+        if self._flags_with_values.isdisjoint(option.flags):
+            return inherited
         return [*inherited, *(value for flag, value in self._values if flag in option.flags)]
 
     def value(self, option: Option) -> str:
         """The value that counts; empty if there is none."""
-        return next(reversed(self.values(option)), "")
+        values = self.values(option)
+        return values[-1] if values else ""
 
     def has(self, option: Option) -> bool:
         """Whether an option is given, with or without a value."""
@@ -74,6 +77,10 @@ class CommandLine:
     def _flags(self) -> frozenset[str]:
         words = split_scripts(self.words)
         return frozenset(word.partition("=")[0].replace("_", "-") for word in words if word.startswith("-"))
+
+    @cached_property
+    def _flags_with_values(self) -> frozenset[str]:
+        return frozenset(flag for flag, _ in self._values)
 
     @cached_property
     def _values(self) -> list[tuple[str, str]]:

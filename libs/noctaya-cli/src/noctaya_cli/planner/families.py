@@ -215,7 +215,8 @@ def _ranked(model: Model) -> list[Family]:
     likely = Task.RERANK if model.is_encoder else Task.GENERATE
     families: list[Family] = []
     for task in [model.task] if model.task else [likely, *Task]:
-        ranks = {family: FAMILIES[family].rank(replace(model, task=task)) for family in PROGRAMS}
+        with_task = replace(model, task=task)
+        ranks = {family: FAMILIES[family].rank(with_task) for family in PROGRAMS}
         known = {family: rank for family, rank in ranks.items() if rank is not None}
         families += sorted(known, key=known.__getitem__)
     return list(dict.fromkeys(families))

@@ -54,7 +54,7 @@ def refill(reserve: Path) -> None:
                 file.write(os.urandom(missing))
     with suppress(OSError):
         folder = reserve.with_name(_INODES)
-        for name in _INODE_NAMES.difference(each.name for each in folder.iterdir()):
+        for name in _INODE_NAMES.difference(os.listdir(folder)):
             (folder / name).touch()
 
 

@@ -119,7 +119,7 @@ class Documents:
             document = service_document(
                 route, directory=self._directory, created=created, overrides=self._overrides
             )
-            wanted[route.plan.name] = json.dumps(document, indent=2) + "\n"
+            wanted[route.plan.name] = json.dumps(document) + "\n"
         if wanted != self._wanted:
             self._wanted = wanted
             self.revision += 1

@@ -126,6 +126,8 @@ class Store:
 
     def __init__(self, directory: Path) -> None:
         self._path = directory / FILE_NAME
+        self._parsed: tuple[bytes, dict[str, Experience]] = b"{}", {}
+        """The last content and its entries. Each model of a run asks, and parsing costs more than reading."""
 
     def load(self, key: str) -> Experience:
         """An empty experience if there is none, or the file is damaged."""
@@ -146,13 +148,19 @@ class Store:
     def _entries(self) -> dict[str, Experience]:
         with contextlib.suppress(OSError, ValidationError):
             if self._path.is_file() and self._path.stat().st_size <= MAX_BYTES:
-                entries = _ENTRIES.validate_json(self._path.read_bytes(), strict=True)
-                return {
-                    key: each
-                    for key, each in entries.items()
-                    if all(0 <= value <= MAX_NUMBER for value in asdict(each).values())
-                }
+                if (content := self._path.read_bytes()) != self._parsed[0]:
+                    self._parsed = content, _parse(content)
+                return self._parsed[1]
         return {}
+
+
+def _parse(content: bytes) -> dict[str, Experience]:
+    """Read the entries whose numbers are possible. Raises ValidationError."""
+    return {
+        key: each
+        for key, each in _ENTRIES.validate_json(content, strict=True).items()
+        if all(0 <= value <= MAX_NUMBER for value in asdict(each).values())
+    }
 
 
 def key_of(plan: ServicePlan, capacity: Capacity, *, path: str) -> str:
@@ -162,10 +170,15 @@ def key_of(plan: ServicePlan, capacity: Capacity, *, path: str) -> str:
     variables = [entry for entry in container.environment if not entry[0].endswith(("_KEY", "_TOKEN"))]
     words = [*container.command, *container.arguments, *(value for _, value in variables)]
     program = shutil.which(words[0], path=path) or "" if words else ""
-    files = [each for named in named_paths((program, *words)) for each in read_briefly(_files, named)]
+    paths = tuple(named_paths((program, *words)))
+    files = read_briefly(_all_files, paths) if paths else []
     cards = [plan.turns.vendor, plan.turns.accelerators, [each.total for each in capacity.devices]]
     facts = [plan.model, words, [name for name, _ in variables], files, cards]
     return hashlib.sha256(json.dumps(facts).encode()).hexdigest()[:32]
+
+
+def _all_files(paths: tuple[Path, ...]) -> list[tuple[str, int]]:
+    return [each for path in paths for each in _files(path)]
 
 
 def _files(path: Path) -> list[tuple[str, int]]:

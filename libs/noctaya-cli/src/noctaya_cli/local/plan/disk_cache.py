@@ -1,7 +1,7 @@
 """Which models can keep their prompt cache on disk."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -34,18 +34,37 @@ _DOWNLOADS: Final = (
 )
 
 
-def with_disk_cache(plan: ServicePlan, model: PlannedModel, models_file: Path | None) -> ServicePlan:
+class SharedFacts:
+    """What the models of one planning have in common, so that the disk is asked once for each fact."""
+
+    def __init__(self, models_file: Path | None) -> None:
+        self.environment = dict(os.environ)
+        self.of_file = None
+        """The cache of a model of the models file, before its settings."""
+        if models_file is not None:
+            self.of_file = DiskCache(owner=owner_of(models_file), former_owners=former_owners(models_file))
+        self._saves_checkpoints: dict[Hashable, bool] = {}
+
+    def saves_checkpoints(self, build: Build, variables: Mapping[str, str]) -> bool:
+        """Tell whether a build is release 1.0.0 or newer. `variables` choose its libraries."""
+        key = build.command, frozenset(variables.items())
+        if key not in self._saves_checkpoints:
+            self._saves_checkpoints[key] = _saves_checkpoints(build, {**self.environment, **variables})
+        return self._saves_checkpoints[key]
+
+
+def with_disk_cache(plan: ServicePlan, model: PlannedModel, shared: SharedFacts) -> ServicePlan:
     """Give a plan the prompt cache that its model asks for, or a note on why it has none."""
-    container, placement = plan.container, model.placement
-    line = CommandLine(container.command_line(port=0), container.process_environment(port=0, base=os.environ))
-    reason = _obstacle(placement, line) or _argument_obstacle(line)
-    file = models_file if model.spec.from_file else None
-    owned = DiskCache(
-        owner=owner_of(file or model.spec.uri), former_owners=former_owners(file) if file else ()
-    )
+    container = plan.container
+    placement = model.placement
+    environment = container.process_environment(port=0, base=shared.environment)
+    line = CommandLine(container.command_line(port=0), environment)
+    reason = _obstacle(placement, line, shared) or _argument_obstacle(line)
+    of_file = shared.of_file if model.spec.from_file else None
+    owned = of_file or DiskCache(owner=owner_of(model.spec.uri))
     if not (budget := model.spec.prompt_cache_disk):
         # A file can lose the setting. A command line without it is just another run, and owns nothing.
-        return replace(plan, prompt_cache=replace(owned if file else DiskCache(), is_possible=not reason))
+        return replace(plan, prompt_cache=replace(of_file or DiskCache(), is_possible=not reason))
     if reason:
         said = note("prompt-cache", f"{model.spec.option('promptCacheDisk')} does not apply: {reason}")
         return replace(
@@ -64,7 +83,7 @@ def with_disk_cache(plan: ServicePlan, model: PlannedModel, models_file: Path | 
     return replace(plan, prompt_cache=cache, container=replace(container, saves_slots=True))
 
 
-def _obstacle(placement: Placement, line: CommandLine) -> str:
+def _obstacle(placement: Placement, line: CommandLine, shared: SharedFacts) -> str:
     """Say why this engine can't save this model's conversations; empty if it can."""
     build = placement.engine.build
     if placement.family is not Family.LLAMACPP:
@@ -77,7 +96,7 @@ def _obstacle(placement: Placement, line: CommandLine) -> str:
     # Builds without the cache in host memory don't list their slots by default.
     if build.flags and not {SAVE_PATH.flags[0], _HOST_CACHE.flags[0]} <= build.flags:
         return "this build of llama.cpp is too old"
-    if _saves_checkpoints(build, os.environ | build_variables(placement.spec)):
+    if shared.saves_checkpoints(build, build_variables(placement.spec)):
         # Its files lack the adapters' scales, so the next request takes the slot for another adapter's.
         has_adapter = line.has(Option("--lora", "--lora-scaled"))
         return "with an adapter, this build of llama.cpp discards what it has restored" if has_adapter else ""

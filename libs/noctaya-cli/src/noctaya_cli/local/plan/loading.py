@@ -20,7 +20,7 @@ from noctaya_cli.local.inputs.open_files import check_open_files
 from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.cards import counted_on, with_binding
 from noctaya_cli.local.plan.commands import plan_command
-from noctaya_cli.local.plan.disk_cache import with_disk_cache
+from noctaya_cli.local.plan.disk_cache import SharedFacts, with_disk_cache
 from noctaya_cli.local.plan.engine_environment import (
     has_own_key,
     inherits_key,
@@ -214,9 +214,10 @@ def _plan_all(written: Manifests, options: RunOptions, *, path: str) -> list[Ser
         for service, runtime in zip(services, runtimes, strict=True)
     ]
     said_of_engines: set[Note] = set()
+    shared = SharedFacts(options.models_file)
     for model in options.models:
         (service,) = behind_gateways([model.service], written.gateways)
-        plan = with_disk_cache(_plan_given(model, service, here, options), model, options.models_file)
+        plan = with_disk_cache(_plan_given(model, service, here, options), model, shared)
         # What is wrong with an engine's build is said once, with its first model.
         plan = replace(plan, notes=tuple(each for each in plan.notes if each not in said_of_engines))
         said_of_engines.update(model.placement.engine.notes)

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import cache, partial
 from typing import Final
 
 from noctaya_core.engine.description import CacheKind, Layers
@@ -73,9 +74,10 @@ def gguf_layers(metadata: Settings, architecture: Architecture, count: int) -> t
     layers = [recurrent] * (count if architecture.all_recurrent else 0)
     own = count - metadata.count("attention.shared_kv_layers") - metadata.count("nextn_predict_layers")
     own = min(own, architecture.own_caches or own)
+    attention = cache(partial(_gguf_attention, metadata, most_heads))  # most layers are alike
     for layer in range(own if architecture.has_attention and any(kv_heads) else 0):
         if kv_heads[layer] and (layer + 1) % interval == 0:
-            layers.append(_gguf_attention(metadata, most_heads, kv_heads[layer], slides=slides[layer]))
+            layers.append(attention(kv_heads[layer], slides=slides[layer]))
         elif (recurrent.state or interval > 1) and not (has_single_jobs and feed_forward[layer]):
             layers.append(recurrent)
     return _grouped(layers)

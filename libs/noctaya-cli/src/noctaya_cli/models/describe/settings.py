@@ -1,6 +1,7 @@
 """Checked access to a model's settings, which come from its publisher and may hold or lack anything."""
 
 from collections.abc import Mapping, Sequence
+from itertools import cycle, islice
 from typing import Any, Final
 
 from noctaya_core.engine.description import CacheKind, Layers
@@ -46,7 +47,7 @@ class Settings(dict[str, Any]):
     def per_layer(self, layers: int, key: str) -> list[int]:
         """A count for each layer, from a list or from one value for all."""
         values = self.sequence(key) or [self.get(key)]
-        return [_count(values[layer % len(values)], MAX_COUNT) for layer in range(layers)]
+        return list(islice(cycle([_count(value, MAX_COUNT) for value in values]), layers))
 
 
 def short_text(value: object) -> str:

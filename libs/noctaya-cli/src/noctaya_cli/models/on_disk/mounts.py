@@ -7,15 +7,18 @@ import os
 import threading
 import time
 from collections.abc import Callable, Hashable, Iterable
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from contextlib import suppress
 from pathlib import Path
+from queue import Empty, SimpleQueue
 from typing import Any, Final, Generic, TypeVar
 
 BRIEF_SECONDS: Final = 1.0
 PLAN_SECONDS: Final = 5.0
 START_SECONDS: Final = 20.0
 """Leaves a sleeping disk time to spin up."""
+IDLE_SECONDS: Final = 0.2
+"""How long a thread waits for another read."""
 _POLL_SECONDS: Final = 0.005
 _WEIGHT_SUFFIXES: Final = frozenset({".gguf", ".safetensors"})
 
@@ -36,10 +39,16 @@ class _Read(Generic[T]):
         self.began = time.monotonic()
 
     def ends_within(self, seconds: float) -> bool:
-        return bool(wait([self.outcome], timeout=max(0, self.began + seconds - time.monotonic())).done)
+        with suppress(TimeoutError):
+            self.outcome.exception(timeout=max(0, self.began + seconds - time.monotonic()))
+        return self.outcome.done()
 
 
+_Job = Callable[[], None]
 _running: dict[Hashable, _Read[Any]] = {}
+_idle: list[SimpleQueue[_Job]] = []
+"""The inbox of each thread that waits for a job. One that hangs is not among them."""
+os.register_at_fork(after_in_child=_idle.clear)
 
 
 def read_briefly(work: Callable[[Subject], T], subject: Subject) -> T:
@@ -89,8 +98,26 @@ def _begin(work: Callable[[Subject], T], subject: Subject) -> _Read[T]:
             new.outcome.set_result(result)
 
     if (read := _running.setdefault(key, new)) is new:
-        threading.Thread(target=run, daemon=True).start()
+        try:
+            _idle.pop().put(run)
+        except IndexError:
+            threading.Thread(target=_work, args=(run,), daemon=True).start()
     return read
+
+
+def _work(job: _Job) -> None:
+    """Do a job, and those that follow soon. Starting a thread costs more than most of these reads."""
+    inbox = SimpleQueue[_Job]()
+    while True:
+        job()
+        _idle.append(inbox)
+        try:
+            job = inbox.get(timeout=IDLE_SECONDS)
+        except Empty:
+            with suppress(ValueError):  # a caller has just taken this thread
+                _idle.remove(inbox)
+                return
+            job = inbox.get()
 
 
 def _probe(path: Path) -> None:

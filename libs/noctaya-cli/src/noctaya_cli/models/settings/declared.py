@@ -2,7 +2,7 @@
 
 # ruff: noqa: RUF009 - `setting` returns a field
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping
 from copy import copy
 from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
@@ -44,6 +44,8 @@ def setting(
     offered: dict[Command, Flag | None] = {"run": run, "add": add, "deploy": deploy}
     flags = {command: flag for command, flag in offered.items() if flag}
     unnamed = Setting("", default, kind, restarts, file, flags, dropped, in_manifest)
+    if isinstance(default, Hashable):
+        return field(default=default, metadata={"setting": unnamed})
     return field(default_factory=lambda: copy(default), metadata={"setting": unnamed})
 
 
