@@ -17,8 +17,8 @@ SHORT_LIVED_GC_THRESHOLD = 500_000
 """More objects than their imports make, so that only a long wait leads to a collection."""
 THREAD_SAFE_PYDANTIC = (2, 14)
 """From this version on, it is known to be safe that two threads use a deferred model for the first time."""
-GC_THRESHOLDS = (20_000, 5, 5)
-"""With Python's defaults, the collector walks the imported modules again and again during the start."""
+GC_THRESHOLDS = (50_000, 20, 5)
+"""With Python's defaults, the collector walks the modules and the plans again and again during the start."""
 
 
 def main() -> None:

@@ -70,6 +70,7 @@ PROGRAMS = {
         Program("litellm", python_package("litellm[proxy]==1.108.22"), "bin/litellm", use_path=False),
         Program("llm", python_package("llm-ollama==0.19.1"), "bin/llm", use_path=False),
         Program("cohere", python_package("cohere==7.3.1"), "bin/python", use_path=False),
+        Program("lm-eval", python_package("lm-eval==0.4.13"), "bin/lm-eval", use_path=False),
         Program("smg", python_package("smg==1.13.0"), "bin/smg", use_path=False),
         Program("codex", npm_package("@openai/codex@0.177.3"), "node_modules/.bin/codex", use_path=False),
         Program(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from itertools import pairwise
 from typing import Final
 
@@ -96,10 +97,17 @@ def _known_engine(command: Command) -> tuple[Family, Command] | None:
     """The family whose program a command runs, and the command from that program on."""
     words = [word.rpartition("/")[2] for word in command.words]
     for index, word in enumerate(words):
-        start = " ".join(words[index : index + 2])
-        for family, traits in FAMILIES.items():
-            if traits.program and " " not in word and traits.program.match(start):
-                return family, Command(command.words[index:], command.env)
+        if " " not in word and (family := _family_of_program(" ".join(words[index : index + 2]))):
+            return family, Command(command.words[index:], command.env)
+    return None
+
+
+@lru_cache(maxsize=1024)  # the command lines of models differ in few words
+def _family_of_program(start: str) -> Family | None:
+    """Find the family whose program these two words begin with."""
+    for family, traits in FAMILIES.items():
+        if traits.program and traits.program.match(start):
+            return family
     return None
 
 

@@ -62,6 +62,8 @@ class CommandLine:
     def decimal(self, option: Option) -> float:
         """The value as a number, which may end in a unit such as k or G; 0 for any other."""
         text = self.value(option)
+        if not text:
+            return 0
         digits = text[:-1] if text[-1:] in _UNITS else text
         return float(digits) * _UNITS.get(text[-1], 1) if _DECIMAL.fullmatch(digits) else 0
 

@@ -24,7 +24,8 @@ def plain(text: str) -> str:
     """One line of a log for a terminal: without colours, other control characters written out, the end of a
     huge one cut."""
     line = _COLOUR.sub("", text[: 2 * LONGEST])
-    shown = "".join(letter if letter.isprintable() or letter == "\t" else _escape(letter) for letter in line)
+    letters = (letter if letter.isprintable() or letter == "\t" else _escape(letter) for letter in line)
+    shown = line if line.isprintable() else "".join(letters)
     return shown if len(shown) <= LONGEST else f"{shown[:LONGEST]}…"
 
 

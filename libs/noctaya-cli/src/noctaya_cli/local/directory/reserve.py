@@ -54,7 +54,7 @@ def refill(reserve: Path) -> None:
                 file.write(os.urandom(missing))
     with suppress(OSError):
         folder = reserve.with_name(_INODES)
-        for name in _INODE_NAMES.difference(os.listdir(folder)):
+        for name in _INODE_NAMES.difference(os.listdir(folder)):  # noqa: PTH208 - at each write, so no Paths
             (folder / name).touch()
 
 

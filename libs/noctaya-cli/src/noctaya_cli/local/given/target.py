@@ -78,6 +78,8 @@ class MachineReader:
         target = self._read(specs, written)
         known = {name: model.spec for name, model in previous.models.items()}
         for spec in (each for each in specs if each != known.get(each.name) and not has_own_build(each)):
+            if all(each.family in self._builds for each in target.engines):
+                break
             with suppress(OptionError):  # the plan reports it
                 self.ask(list(choose_families(spec, target))[:1])
         while True:
