@@ -15,6 +15,8 @@ from noctaya_cli.local.report.status import ServiceStatus
 
 INTERVAL: Final = 0.25
 """Seconds between two looks for something new to write, while things change."""
+SERVICES_PER_SECOND: Final = 400
+"""The most that are described anew. At a start, each of them changes several times within seconds."""
 
 
 class RunFile:
@@ -31,6 +33,8 @@ class RunFile:
         self._statuses = statuses
         self._fields = fields
         self._dumps: dict[str, tuple[ServiceStatus, dict[str, Any]]] = {}
+        self._renewed = 0
+        """How many of them the last look has made."""
 
     async def run(self, changes: Changes) -> None:
         """Write what is new until cancelled."""
@@ -47,14 +51,16 @@ class RunFile:
             self._file.retry()
             if not self._file.is_written:
                 changes.note()
-            await changes.wait(at_least=INTERVAL)
+            await changes.wait(at_least=max(INTERVAL, self._renewed / SERVICES_PER_SECOND))
 
     def _services(self) -> list[dict[str, Any]]:
         """Dump each service. A service that rests has the same snapshot, which is dumped only once."""
         before, self._dumps = self._dumps, {}
+        self._renewed = 0
         for status in self._statuses():
             known = before.get(status.plan.name)
             if known is None or known[0] is not status:
                 known = status, status.published.model_dump()
+                self._renewed += 1
             self._dumps[status.plan.name] = known
         return [dump for _, dump in self._dumps.values()]
