@@ -17,8 +17,8 @@ SHORT_LIVED_GC_THRESHOLD = 500_000
 """More objects than their imports make, so that only a long wait leads to a collection."""
 THREAD_SAFE_PYDANTIC = (2, 14)
 """From this version on, it is known to be safe that two threads use a deferred model for the first time."""
-GC_THRESHOLDS = (50_000, 20, 5)
-"""With Python's defaults, the collector walks the modules and the plans again and again during the start."""
+GC_THRESHOLDS = (20_000, 5, 5)
+"""With Python's defaults, the collector walks the imported modules again and again during the start."""
 
 
 def main() -> None:
@@ -34,6 +34,8 @@ def main() -> None:
     if command in SHORT_LIVED:
         gc.set_threshold(SHORT_LIVED_GC_THRESHOLD)
         defer_schemas()
+    if command == "run":
+        gc.disable()  # until `resume_collector`, since nearly all that its start makes stays
     atexit.register(gc.freeze)  # or Python would collect all modules at its exit
     from noctaya_cli.commands.output import exit_on_full_disk  # noqa: PLC0415 - fails on a mixture
     from noctaya_cli.main import app  # noqa: PLC0415 - fails on a mixture

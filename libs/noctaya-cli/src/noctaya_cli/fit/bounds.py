@@ -1,5 +1,6 @@
 """Absolute sizes, within which engines stay, so that many models run at once. Pure; sizes are bytes."""
 
+import functools
 import math
 from bisect import bisect_right
 from collections import Counter, defaultdict
@@ -393,8 +394,12 @@ def _in_turns(
     if fit.estimate.spilled:
         return _spilled(member, near)
 
+    @functools.cache
+    def demand(tokens: int) -> Demand:
+        return replace(_demand(_sized(member, room, tokens)), cards=home)
+
     def packed(tokens: int, others: Sequence[Demand]) -> Packing | None:
-        return pack([replace(_demand(_sized(member, room, tokens)), cards=home), *others], room)
+        return pack([demand(tokens), *others], room)
 
     for count in range(len(near), -1, -1):
         others, least = near[:count], AMPLE_CONTEXT if count else MIN_CONTEXT

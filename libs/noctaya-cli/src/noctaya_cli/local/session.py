@@ -5,6 +5,7 @@ Everything that can be wrong is found before anything listens.
 
 import asyncio
 import contextlib
+import gc
 import os
 import signal
 import sys
@@ -141,6 +142,7 @@ class Embedded:
 
     async def _start_all(self) -> None:
         self._services.prepare()
+        resume_collector()
         await self._gateway.start()
         self._services.open()
 
@@ -155,6 +157,13 @@ class Embedded:
         await asyncio.gather(*running, return_exceptions=True)
         await self._services.close()
         await self._gateway.close()
+
+
+def resume_collector() -> None:
+    """End the garbage collector's pause, and spare it the objects of the start for good."""
+    if not gc.isenabled():
+        gc.freeze()
+        gc.enable()
 
 
 def was_silenced(number: signal.Signals) -> bool:

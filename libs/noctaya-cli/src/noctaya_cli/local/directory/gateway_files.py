@@ -18,8 +18,9 @@ class GatewayFiles:
     def __init__(self, directory: Path, service: str, *, failed: Callable[[OSError], None]) -> None:
         self._endpoints = ControlFile(endpoints_file(directory, service), failed=failed)
         self._failure = ControlFile(failure_file(directory, service), failed=failed)
-        self._notice = ControlFile(notice_file(directory, service), failed=failed)
-        self._probe = ControlFile(Path(f"{running_file(directory, service)}{FILE_SUFFIX}"), failed=failed)
+        self._notice = ControlFile(notice_file(directory, service), failed=failed, is_optional=True)
+        probe_file = Path(f"{running_file(directory, service)}{FILE_SUFFIX}")
+        self._probe = ControlFile(probe_file, failed=failed, is_optional=True)
         self._all = self._endpoints, self._failure, self._notice, self._probe
         self._update_notice = ProbeNotice()
         self._closed: dict[str, str] = {}

@@ -102,11 +102,13 @@ class ControlFile:
 
     The newest text wins. What a full disk refuses is kept and tried again by `retry`.
     `failed` is called with the first error of a row.
+    A file that `is_optional` is only created for a text, since its reader takes a missing one for empty.
     """
 
-    def __init__(self, path: Path, *, failed: Callable[[OSError], None]) -> None:
+    def __init__(self, path: Path, *, failed: Callable[[OSError], None], is_optional: bool = False) -> None:
         self.path = path
         self._failed = failed
+        self._is_optional = is_optional
         self._failing = False
         self._waiting: str | None = None
         self._text: str | None = None
@@ -131,7 +133,8 @@ class ControlFile:
         if self._waiting is None:
             return
         try:
-            write_atomically(self.path, self._waiting)
+            if self._waiting or not self._is_optional or self.path.exists():
+                write_atomically(self.path, self._waiting)
         except OSError as error:
             if not self._failing:
                 self._failing = True

@@ -9,6 +9,7 @@ import hashlib
 import math
 import os
 import shutil
+from collections import ChainMap
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -397,7 +398,7 @@ def _plan_line(service: LLMService, family: Family, provisions: Provisions, line
     has_priorities = follows_priorities(service.spec.model.task, family, line, read_version)
     return LinePlan(
         concurrency=service.spec.scaling.concurrency or 0,
-        room=stated_room(family, replace(line, env={**os.environ, **line.env})),
+        room=stated_room(family, replace(line, env=ChainMap(dict(line.env), os.environ))),
         priorities=family if has_priorities else None,
     )
 
