@@ -15,8 +15,9 @@ from . import samples
 from .conftest import Deploy
 from .samples import GIB, checkpoint, gguf, gpu_node, node, runtime
 from .store import NODES, SERVICE, Store
-from .test_planning import A100, args, plan, refusal, runtime_name
+from .test_planning import A100, amd_node, args, plan, refusal, runtime_name
 
+WHISPER = checkpoint({"architectures": ["WhisperForConditionalGeneration"], "model_type": "whisper"}, GIB)
 ENCODER = checkpoint(
     samples.config(
         24,
@@ -65,10 +66,27 @@ def test_no_task_is_stated_where_a_flag_or_a_wrapper_may_serve_another() -> None
 
 def test_the_engine_is_one_for_the_task() -> None:
     assert runtime_name(plan(ENCODER, node())) == "tei-cpu"
-    whisper = checkpoint({"architectures": ["WhisperForConditionalGeneration"], "model_type": "whisper"}, GIB)
     others = runtime("sglang", Family.SGLANG), runtime("tgi", Family.TGI)
-    assert runtime_name(plan(whisper, gpu_node(), *others)) == "vllm-nvidia-a10"
-    assert "tgi can't load" in refusal(whisper, gpu_node(), engine=Family.TGI)
+    assert runtime_name(plan(WHISPER, gpu_node(), *others)) == "vllm-nvidia-a10"
+    assert "tgi can't load" in refusal(WHISPER, gpu_node(), engine=Family.TGI)
+
+
+@pytest.mark.parametrize(
+    ("listing", "is_amd", "image", "is_warned"),
+    [
+        (WHISPER, False, "", False),
+        (WHISPER, False, "vllm/vllm-openai:v0.28.0", True),
+        (WHISPER, True, "", True),
+        (WHISPER, True, "example.com/vllm-with-audio:1", False),
+        (checkpoint(), True, "", False),
+    ],
+)
+def test_a_speech_model_is_warned_of_an_image_that_reads_no_audio(
+    listing: ModelListing, is_amd: bool, image: str, is_warned: bool
+) -> None:
+    machine = amd_node(**{"amd.com/gpu.vram": "192G"}) if is_amd else gpu_node()
+    made = plan(listing, machine, engine=Family.VLLM, image=image)
+    assert any("can't read audio" in each for each in made.warnings) == is_warned
 
 
 def test_a_hybrid_gets_as_many_sequences_as_fit() -> None:

@@ -11,6 +11,7 @@ from noctaya_core.engine.probes import startup_budget
 
 from noctaya_cli.fit.estimate import HOST_SHARE
 from noctaya_cli.fit.fit_text import fit_rows
+from noctaya_cli.planner.audio import audio_notes
 from noctaya_cli.planner.autopilot import autopilot_notes
 from noctaya_cli.planner.card_notes import card_notes
 from noctaya_cli.planner.drivers import driver_notes, library_notes
@@ -59,6 +60,7 @@ def cluster_notes(
     yield from storage_notes(service, target)
     yield from driver_notes(engine)
     yield from library_notes(engine, target)
+    yield from audio_notes(runtime.spec.container.image, placement.model.task)
     yield from device_group_notes(engine)
     yield from autopilot_notes(engine, placement.spec, service, target)
     for name, value in () if engine.manifest else launch.env.items():
