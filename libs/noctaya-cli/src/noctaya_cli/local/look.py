@@ -49,36 +49,38 @@ class Look:
     def once(self, review: Callable[[], None]) -> None:
         """Make one look. `review` is the slot's step. Raises PortUnavailable."""
         # 1. Hear the replicas. One whose process has ended waits for this look before it starts another.
-        #    The end of a process is recognised here, and each has its sentence in the same file:
-        #      an exit code, a failed probe or a freeze                  replicas/replica.py, facts/ending.py
-        #      a line in its log, with the advice for its owner          noctaya_core/engine/errors.py
-        #      a lack of memory                                          memory/lack.py
-        #      an engine that has fallen back to the CPU                 observe/processor.py
+        #    What a process shows is recognised in the first file, and put into words in the last:
+        #      an exit code, a failed probe or a freeze              replicas/replica.py, facts/ending.py
+        #      a line in its log, with the advice for its owner      noctaya_core/engine/errors.py
+        #      a lack of memory                                      memory/lack.py, memory/gauge.py
+        #      an engine that has fallen back to the CPU             observe/processor.py, views/processor.py
         #    One remedy comes this early, since it makes the end no failure: more room, in memory/gauge.py.
         for report in self.inbox.take_reports():
             self._hear(report)
 
         # 2. Let the slot choose what should run. Its remedies are other plans:
-        #      the previous settings, after a failed edit                reload/evidence.py, reload/update.py
-        #      fewer adapters, after a failed start                      reload/adapter_starts.py
+        #      the previous settings, after a failed edit            reload/evidence.py, reload/update.py
+        #      fewer adapters, after a failed start                  reload/adapter_starts.py
         review()
 
-        # 3. Read the facts. What takes time to read is ready by now: observe/gateway_watch.py has the
-        #    gateway's numbers, and observe/file_watch.py the state of the model's files.
+        # 3. Read the facts. What takes time to find out is known by now:
+        #      the gateway's numbers                                 observe/gateway_watch.py
+        #      files that are being replaced, or are incomplete      observe/file_watch.py
+        #      a download that goes on, or has failed                weights/downloads.py
         facts = self.observer.facts(self.inbox.take_news())
         before, self._before = self._before, facts
 
         # 4. Judge them. Every other failure is recognised here:
-        #      a replica that crashes, hangs or only answers errors      judge/trouble.py
-        #      a replica that fails the gateway's test request           judge/examination.py
+        #      a replica that crashes, hangs or only answers errors  judge/trouble.py
+        #      a replica that fails the gateway's test request       judge/examination.py
         #    The sentence in the status is written in judge/trouble.py too, judge/phase.py picks the phase,
         #    and views/local_remedies.py has the advice for each reason.
         judgment = judge(facts)
         self._start_limit = judgment.start_limit
 
         # 5. Decide. Remedies are chosen here:
-        #      a new engine for one that has stopped answering           decide/repair.py
-        #      a start, a stop, or the next step of a rollout            decide/decision.py
+        #      a new engine for one that has stopped answering       decide/repair.py
+        #      a start, a stop, or the next step of a rollout        decide/decision.py
         #    What waiting clients hear is written in decide/notices.py.
         decision = decide(facts, judgment, before)
 
