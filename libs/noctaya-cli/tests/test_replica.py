@@ -92,6 +92,27 @@ async def test_a_crash_is_restarted_at_once_and_the_next_after_10_s(
     await finish(replica, task)
 
 
+async def test_a_replica_whose_process_has_ended_is_not_ready_while_its_service_looks(
+    machine: FakeMachine,
+) -> None:
+    seen: list[ReplicaPhase] = []
+
+    async def heard() -> None:
+        seen.append(replica.phase)
+
+    host = replace(machine.host(), heard=heard)
+    replica = Replica(PLAN, name="svc-1", port=20001, host=host, changed=lambda: None)
+    task = asyncio.create_task(replica.run())
+    await asyncio.sleep(0.01)
+    machine.children[0].healthy = True
+    await asyncio.sleep(0.3)
+    assert phase_of(replica) is ReplicaPhase.READY
+    machine.children[0].exit(Exit(code=3))
+    await asyncio.sleep(0.01)
+    assert seen == [ReplicaPhase.LOADING]
+    await finish(replica, task)
+
+
 async def test_a_command_that_can_not_run_dooms_the_activation_at_once(machine: FakeMachine) -> None:
     machine.missing = True
     replica, task = await start(machine)

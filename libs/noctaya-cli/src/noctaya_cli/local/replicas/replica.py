@@ -470,9 +470,10 @@ class Replica:
         await asyncio.wait({ended})
 
     async def _wait_before_restart(self, ending: Ending, *, ran: float) -> None:
+        if self.was_ready:
+            self._become(ReplicaPhase.LOADING)  # it must not count as ready during the waits below
         answered = False
         if self.was_ready and self.restarts and self._host.has_answered is not None:
-            self._become(ReplicaPhase.LOADING)  # it must not count as ready while the gateway is asked
             answered = await self._host.has_answered(ran)
         delay = self._backoff.ended(ran=ran, answered=answered)
         if self._hopeless:  # an immediate second try would find the same
