@@ -54,3 +54,14 @@ async def test_a_closed_service_makes_its_last_look_and_no_further_one() -> None
     await inbox.heard()
     await asyncio.sleep(0)
     assert look.call_count == 1
+
+
+async def test_the_errors_of_looks_during_a_close_are_logged_and_do_not_end_it() -> None:
+    logged = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: logged.append(context["exception"]))
+    errors = [OSError("during the drain"), OSError("in the last look")]
+    inbox = Inbox(OPEN, Mock(side_effect=errors))
+    await inbox.heard()
+    inbox.wake()
+    inbox.close()
+    assert set(logged) == set(errors)

@@ -143,15 +143,29 @@ class Inbox:
             raise failure
 
     def close(self) -> None:
-        """Make the last looks. After them, the service's files belong to its successor."""
-        self.look_now()
+        """Make the last looks. After them, the service's files belong to its successor.
+
+        An error that is left is only logged, since this service and the others still have to close.
+        """
+        self._look_and_keep_failure()
         self._is_closed, self.is_due = True, False
+        if self._failure is not None:
+            _log(self._failure)
 
     def _answer_wake(self) -> None:
         self._is_scheduled = False
+        self._look_and_keep_failure()
+
+    def _look_and_keep_failure(self) -> None:
         try:
             self.look_now()
-        except Exception as error:
-            if self._failure is not None:
-                raise  # the event loop logs it
-            self._failure = error
+        except Exception as error:  # noqa: BLE001 - it is raised or logged later
+            if self._failure is None:
+                self._failure = error
+            else:
+                _log(error)
+
+
+def _log(error: Exception) -> None:
+    context = {"message": "a look at a service has failed", "exception": error}
+    asyncio.get_running_loop().call_exception_handler(context)
