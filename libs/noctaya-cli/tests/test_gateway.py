@@ -13,9 +13,11 @@ import pytest
 from noctaya_api.gateway_services import ListedRemote, ListedService, RequestNote, ServiceList, ServiceState
 from noctaya_cli.local.directory.machine import Machine
 from noctaya_cli.local.facts.ending import Exit
+from noctaya_cli.local.facts.facts import GatewayFacts
 from noctaya_cli.local.gateway.process import Documents, Gateway, make_gateway
 from noctaya_cli.local.journal.events import Event, EventKind, EventLog
 from noctaya_cli.local.journal.timeline import TimelineRecorder
+from noctaya_cli.local.judge.trouble import find_trouble
 from noctaya_cli.local.observe.gateway_watch import GatewayWatch
 from noctaya_cli.local.plan.gateway_plan import Route, plan_gateway
 from noctaya_cli.local.plan.ports import PortPool, PortUnavailable
@@ -26,6 +28,7 @@ from noctaya_kit.listener import stream_server
 from noctaya_kit.ports import closed_port
 from noctaya_kit.simulation.fakes import FakeMachine
 
+from .look.facts import facts_with
 from .test_machine import service_plan
 
 
@@ -179,7 +182,8 @@ async def test_a_gateway_that_keeps_timing_out_is_trouble_until_it_answers(
     async def reason_after(looks: int) -> str | None:
         for _ in range(looks):
             await watch.look()
-        trouble = watch.trouble([], None)
+        seen = GatewayFacts(stats=watch.stats, silent_seconds=asked.slow_seconds)
+        trouble = find_trouble(facts_with(gateway=seen))
         return None if trouble is None else trouble.reason
 
     monkeypatch.setattr(httpx.AsyncClient, "get", get)
