@@ -1,6 +1,8 @@
 """When an edit of the manifests is applied, and what is said about it: real files and plans, a fake clock."""
 
+import asyncio
 import os
+import time
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -23,6 +25,8 @@ from noctaya_cli.local.reload.reloader import (
     with_engine_of,
 )
 from noctaya_core.gateway_environment import EndpointOptions
+from noctaya_kit import eventually
+from noctaya_service.process import file_events
 
 from .running import manifests_of
 from .test_machine import service_plan
@@ -98,6 +102,11 @@ class Edited:
             self._now += POLL_INTERVAL
             await self._reloader.look()
 
+    async def follow(self) -> None:
+        """Run in real time."""
+        self._reloader._clock = time.monotonic
+        await self._reloader.run()
+
     def said(self, kind: EventKind) -> list[str]:
         return [str(event.details["text"]) for event in self.events if event.kind is kind]
 
@@ -120,6 +129,31 @@ async def test_changed_and_removed_files_take_effect(edited: Edited, given: str)
     edited.write("two")
     await edited.wait(1)
     assert edited.said(EventKind.RELOADED) == ["changed one; removed two", "added two"]
+
+
+async def test_events_tell_of_a_new_manifest_and_of_an_edit_behind_a_link(
+    edited: Edited, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(file_events, "SLOW_POLL", 3600)
+    monkeypatch.setattr(file_events, "_THREAD_TIMEOUT", 3600)
+    target = (edited.folder / "one.yaml").rename(edited.root / "elsewhere.yaml")
+    (edited.folder / "one.yaml").symlink_to(target)
+    edited.start()
+    with file_events.listening_in_thread():
+        following = asyncio.create_task(edited.follow())
+        for count, edit in enumerate(
+            [
+                lambda: edited.write("three"),
+                lambda: target.write_text(manifests_of("one", idle="9s")),
+                lambda: edited.write("four"),
+            ],
+            1,
+        ):
+            edit()
+            await eventually(lambda count=count: len(edited.said(EventKind.RELOADED)) == count)
+        following.cancel()
+        await asyncio.wait([following])
+    assert edited.said(EventKind.RELOADED) == ["added three", "changed one", "added four"]
 
 
 async def test_an_editors_own_files_are_no_edit(edited: Edited) -> None:

@@ -2,13 +2,17 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Self
 
+import pytest
 from noctaya_api.gateway_services import ListedService, ServiceState
+from noctaya_api.keep import parse_keep, time_text
+from noctaya_api.v1alpha1.llmservice_schedule import Schedule
 from noctaya_cli.local.directory.request_files import RequestFiles
 from noctaya_cli.local.gateway.process import Listing
 from noctaya_cli.local.inputs.options import RunOptions
@@ -19,7 +23,10 @@ from noctaya_cli.local.reload.fleet import Fleet
 from noctaya_cli.local.reload.lookout import Lookout
 from noctaya_cli.local.report.usage import UsageRecorder
 from noctaya_cli.local.service import LocalService
+from noctaya_core.scaling.schedules import parse_schedules
 from noctaya_kit import eventually
+from noctaya_kit.simulation.stand_ins import dates, standing_in
+from noctaya_service.process import file_events
 
 from .test_gateway import machine
 from .test_machine import service_plan
@@ -77,8 +84,10 @@ class CountingGateway:
 
 
 @asynccontextmanager
-async def resting(directory: Path, count: int) -> AsyncIterator[tuple[Fleet, CountingGateway]]:
-    plans = [service_plan(directory, f"m{number}") for number in range(count)]
+async def resting(
+    directory: Path, count: int, **changes: Any
+) -> AsyncIterator[tuple[Fleet, CountingGateway]]:
+    plans = [replace(service_plan(directory, f"m{number}"), **changes) for number in range(count)]
     gateway: Any = CountingGateway({plan.name: QUIET for plan in plans})
     events, timelines = EventLog(), TimelineRecorder()
     parts: dict[str, Any] = {"gateway": gateway, "events": events}
@@ -128,3 +137,63 @@ async def test_a_command_and_other_numbers_wake_only_their_service(tmp_path: Pat
         await eventually(lambda: fleet.statuses()[0].published.unreadable_keys and requests.stop() is None)
         await eventually(lambda: len(fleet.resting()) == 3)
         assert "m2" not in gateway.asked
+
+
+@pytest.fixture
+def only_events(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(file_events, "SLOW_POLL", 3600)
+    monkeypatch.setattr(file_events, "_THREAD_TIMEOUT", 3600)
+
+
+@pytest.mark.usefixtures("only_events")
+async def test_the_events_of_files_tell_of_a_command_and_of_other_keys(tmp_path: Path) -> None:
+    (keys := tmp_path / "keys").write_text("sk-0123456789abcdef\n")
+    endpoint = replace(service_plan(tmp_path).endpoint, api_key_file=keys)
+    with file_events.listening_in_thread():
+        async with resting(tmp_path, 2, endpoint=endpoint) as (fleet, gateway):
+            await eventually(lambda: gateway.asked["all"])
+            gateway.numbers["m0"] = QUIET.model_copy(update={"problem": "its keys can't be read"})
+            keys.unlink()
+            await eventually(lambda: fleet.statuses()[0].published.unreadable_keys)
+            RequestFiles(tmp_path, "m1").ask_keep(parse_keep("asleep"), manifest=None)
+            await eventually(lambda: fleet.statuses()[1].keep and len(fleet.resting()) == 2)
+
+
+@dataclass
+class Wall:
+    now: datetime = datetime(2027, 1, 4, 12, tzinfo=UTC)
+
+    def seconds(self) -> float:
+        return self.now.timestamp()
+
+
+@pytest.fixture
+def wall() -> Iterator[Wall]:
+    wall = Wall()
+    with standing_in(("noctaya_cli.local.scaling.",), dates(wall.seconds)):
+        yield wall
+
+
+async def test_a_sleep_of_a_resting_service_ends_after_a_suspend(tmp_path: Path, wall: Wall) -> None:
+    keep = parse_keep(f"asleep until {time_text(wall.now + timedelta(hours=8))}")
+    async with resting(tmp_path, 1, keep=keep) as (fleet, _):
+        assert fleet.statuses()[0].keep == keep
+        wall.now += timedelta(hours=9)
+        await eventually(lambda: fleet.statuses()[0].keep is None)
+
+
+async def test_the_schedule_of_a_resting_service_follows_a_clock_that_is_set(
+    tmp_path: Path, wall: Wall
+) -> None:
+    nights = {"name": "nights", "start": "0 22 * * *", "end": "0 6 * * *", "timeZone": "UTC", "asleep": True}
+    schedules = parse_schedules([Schedule.model_validate(nights)])
+    async with resting(tmp_path, 1, schedules=schedules) as (fleet, _):
+
+        def rests_in_a_window() -> bool | None:
+            return bool(fleet.statuses()[0].schedule.current) if fleet.resting() else None
+
+        assert rests_in_a_window() is False
+        wall.now += timedelta(hours=11)
+        await eventually(rests_in_a_window)
+        wall.now -= timedelta(hours=5)
+        await eventually(lambda: rests_in_a_window() is False)

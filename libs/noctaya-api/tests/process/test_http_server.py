@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 import pytest
+from noctaya_kit import eventually
 from noctaya_service.process.head_timeout import MAX_HEAD_BYTES
 from noctaya_service.process.http_server import HttpServer
 from noctaya_service.process.lifecycle import run
@@ -246,3 +247,17 @@ async def test_signals_are_left_alone() -> None:
 def test_it_behaves_the_same_under_uvloop(behaviour: Callable[[], Coroutine[Any, Any, None]]) -> None:
     with ThreadPoolExecutor(1) as thread:  # its own loop, away from the one of the test session
         thread.submit(lambda: run(behaviour())).result()
+
+
+async def test_a_server_without_connections_sets_no_timer_and_still_tells_the_date() -> None:
+    def timers() -> list[object]:
+        return [timer for timer in asyncio.get_running_loop()._scheduled if not timer.cancelled()]
+
+    (app := Held()).release.set()
+    async with serving(app, header_timeout=5) as server:
+        assert timers() == []
+        reader, writer = await connect(server)
+        writer.write(GET)
+        assert b"\r\ndate: " in await reader.readuntil(b"done")
+        writer.close()
+        await eventually(lambda: not timers())

@@ -207,6 +207,15 @@ async def test_g1_a_ready_backend_that_is_long_silent_is_covered_by_heartbeats(
     assert await rest_of(reader) == b": heartbeat\n" * 3 + EVENT + DONE
 
 
+async def test_the_looks_at_requests_end_with_the_last_one_and_begin_with_the_next(stage: MakeStage) -> None:
+    gateway = await stage()
+    for _ in range(2):
+        await eventually(lambda: not gateway.context.in_use.is_set())
+        _, writer = await committed(gateway)
+        assert gateway.context.in_use.is_set()
+        writer.close()
+
+
 async def test_an_answer_that_can_not_be_told_goes_on_until_it_is_cut(
     stage: MakeStage, backend: MakeBackend
 ) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -78,6 +79,24 @@ async def test_waits_at_a_busy_model_are_counted_and_saved_as_a_part_of_all_wait
     with transaction(path, write=False) as database:
         rows = database.execute("SELECT label, sum(busy_waited), sum(busy_wait_seconds) FROM busy_waits")
         assert rows.fetchall() == [("web", 1, 2.5)]
+
+
+@pytest.mark.looptime
+async def test_usage_is_saved_while_requests_come_and_once_after_the_last() -> None:
+    saves, in_use = [], asyncio.Event()
+
+    class CountingSaver(UsageSaver):
+        async def save(self, *, last: bool = False) -> None:
+            saves.append(in_use.is_set())
+
+    saving = asyncio.create_task(CountingSaver(Path("unused"), [], run="run").run(in_use))
+    await asyncio.sleep(60)
+    in_use.set()
+    await asyncio.sleep(2.5)
+    in_use.clear()
+    await asyncio.sleep(60)
+    saving.cancel()
+    assert saves == [True, True, False]
 
 
 async def test_the_page_has_the_sums_by_key_of_the_services_that_were_used() -> None:

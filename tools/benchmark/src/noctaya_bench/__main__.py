@@ -49,6 +49,8 @@ MEASURES: Final = {
     "S7": "many_models:add",
     "S8": "weeks:measure",
     "S9": "busy_week:measure",
+    "I1": "idle:runs",
+    "I2": "idle:gateways",
     "Q1": "command_start:measure",
     "F1": "read_ahead:vllm",
     "F2": "read_ahead:llama_server",
@@ -101,6 +103,7 @@ SUBJECTS: Final[dict[str, str | tuple[str, ...]]] = {
     "disk": "F",
     "adapters": "L",
     "command": "Q",
+    "idle": "I",
     "recovery": "R",
     "keda": "K",
     "nodes": "N",
@@ -151,7 +154,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--write", type=Path, metavar="FILE", help="replace these measures' results there")
     parser.add_argument("--python", default=sys.executable, metavar="PATH", help="runs gateway and operator")
     parser.add_argument(
-        "--baseline", default="", metavar="COMMIT", help="P1, P2, P11, P15, Q1 compare with it"
+        "--baseline", default="", metavar="COMMIT", help="P1, P2, P11, P15, Q1, I1, I2 compare with it"
     )
     parser.add_argument(
         "--trace", type=Path, metavar="FILE", help="real traffic: Mooncake's format for B4, CSV for S9 or A1"
@@ -178,7 +181,7 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
         parser.error(f"{untraced[0]} needs --trace FILE in its own format")
     if not options.only:
         # A cluster takes root, minutes and memory, so it is not the default.
-        prefix = SUBJECTS[options.subject] if options.subject else ("S", "Q", "P", "K", "O", "D")
+        prefix = SUBJECTS[options.subject] if options.subject else ("S", "I", "Q", "P", "K", "O", "D")
         options.only = [name for name in MEASURES if name.startswith(prefix)]
         for name in without_trace(options.only, options.trace):
             say(f"{name} is left out, since it needs --trace FILE in its own format")

@@ -145,6 +145,11 @@ class LocalService:
         return self._observer.clock.override.keep
 
     @property
+    def override_seconds(self) -> float | None:
+        """For how long its schedules, pin or sleep stay as they are; None if no time ends that."""
+        return self._observer.clock.seconds_left()
+
+    @property
     def preloadable(self) -> Preloadable:
         """Its parts and its present state, for preloading."""
         observer = self._observer
@@ -236,6 +241,12 @@ class LocalService:
     def wake(self) -> None:
         """Ask for a look and end its rest, because something may have changed."""
         self._inbox.wake()
+
+    def look_at_overrides(self) -> None:
+        """Wake it if a schedule, a pin or a sleep has begun or ended, or a command waits for it."""
+        self._observer.clock.look()
+        if self._observer.requests.are_waiting():
+            self.wake()
 
     def _look_once(self) -> None:
         self._look.once(self.review)

@@ -1,10 +1,11 @@
-"""S6, S7: the CPU time of `noctaya run` with many models, at its start, at rest and for `noctaya add`."""
+"""S6, S7: the CPU time of `noctaya run` with many models, at its start and for `noctaya add`."""
 
 from __future__ import annotations
 
 import os
 import struct
 import subprocess
+import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -41,10 +42,6 @@ class Run:
     process: Peer
     gateway: Peer
 
-    def cpu_seconds(self) -> float:
-        """Add up the time of the run and its gateway."""
-        return self.process.cpu_seconds() + self.gateway.cpu_seconds()
-
 
 def start(lab: Lab) -> None:
     few = start_run(lab, FEW)
@@ -57,12 +54,8 @@ def start(lab: Lab) -> None:
     )
     lab.at_most("the start takes <= 15 s of CPU", seconds, 15, "s", headline=headline)
     lab.finding.note("the gateway's start", f"{written(gateway)} s of CPU")
-    time.sleep(SETTLE)
-    before, rest = run.cpu_seconds(), lab.pick(quick=10, full=30)
-    time.sleep(rest)
-    percent = 100 * (run.cpu_seconds() - before) / rest
     memory = run.process.megabytes() + run.gateway.megabytes()
-    lab.finding.note("both at rest", f"{written(percent)} % of a core, {written(memory)} MB")
+    lab.finding.note("the memory of both", f"{written(memory)} MB")
 
 
 def add(lab: Lab) -> None:
@@ -78,9 +71,9 @@ def add(lab: Lab) -> None:
     lab.at_most("add takes <= 1 s of CPU", run.process.cpu_seconds() - before, 1, "s", headline=headline)
 
 
-def start_run(lab: Lab, count: int) -> Run:
+def start_run(lab: Lab, count: int, **variables: str) -> Run:
     """Start a run of so many files in one folder, and wait until a request could wake each of them."""
-    (folder := lab.folder / str(count)).mkdir()
+    folder = Path(tempfile.mkdtemp(prefix=f"{count}-", dir=lab.folder))
     for number in range(count):
         (folder / f"{number}.gguf").write_bytes(gguf_header())
     file, events = folder / "models.yaml", folder / "events"
@@ -89,7 +82,7 @@ def start_run(lab: Lab, count: int) -> Run:
     environment = dict.fromkeys(("XDG_STATE_HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"), str(folder))
     environment["PATH"] = os.pathsep.join([str(Path(find_engine(lab)).parent), *os.get_exec_path()])
     argv = [command("noctaya"), "run", str(file), "--port=0", f"--events={events}"]
-    child = Child(OURS, argv, log=folder / "run.log", env=environment)
+    child = Child(OURS, argv, log=folder / "run.log", env=environment | variables)
     lab.stack.callback(child.stop)
 
     def is_ready() -> bool:

@@ -33,9 +33,9 @@ class RequestFiles:
         self._stop = directory / f"{service}.stop"
         self._whole = directory / f"{service}.whole"
 
-    def exist(self) -> bool:
-        """Return whether a command has left any of the files."""
-        return any(map(os.path.exists, (self._keep, self._stop, self._whole)))
+    def are_waiting(self) -> bool:
+        """Return whether a command asks for a stop, or may ask for whole devices."""
+        return any(map(os.path.exists, (self._stop, self._whole)))
 
     def keep(self, manifest: Keep | None) -> Keep | None:
         """What the last command asked for, or else the annotation of the manifest.

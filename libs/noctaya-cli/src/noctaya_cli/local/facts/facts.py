@@ -180,7 +180,7 @@ class Facts:
     """The last one, until a replica is ready."""
     repair: Repair = Repair()
     has_command_files: bool = False
-    """Whether a command has left a file for a service that has no replica."""
+    """Whether a command asks a stop or whole devices of a service that has no replica."""
 
     @property
     def plan(self) -> ServicePlan:

@@ -61,7 +61,8 @@ def judge(facts: Facts) -> Judgment:
 
 def _use(facts: Facts) -> Use:
     wants_replica = facts.demand.replicas or facts.demand.is_active or facts.turn.takes_part
-    has_override = facts.plan.schedules or facts.override.keep or facts.stop or facts.has_command_files
+    is_pinned = facts.override.keep is not None and not facts.override.asleep
+    has_override = is_pinned or facts.stop or facts.has_command_files
     if facts.replicas or wants_replica or has_override or facts.files.holds:
         return Use.IN_USE
     stats = facts.gateway.stats

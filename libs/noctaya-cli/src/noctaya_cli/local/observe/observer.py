@@ -60,7 +60,7 @@ class Observer:
             stop=None if stopper.state is None else Stop(stopper.state, stopper.notice),
             failure=self.failures.last,
             repair=self.failures.repair,
-            has_command_files=not replicas and self.requests.exist(),
+            has_command_files=not replicas and self.requests.are_waiting(),
         )
 
     def _gateway(self) -> GatewayFacts:

@@ -1,6 +1,6 @@
 """Asks for what sends no event, for as long as a service is in use.
 
-A service without replicas, demand or overrides rests: it only listens to the scaler until it is woken.
+A service without replicas or demand rests: it only listens to the scaler until it is woken.
 """
 
 import asyncio

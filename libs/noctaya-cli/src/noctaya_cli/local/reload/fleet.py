@@ -102,6 +102,10 @@ class Fleet:
         """Log file of every replica that is running, by its name."""
         return {name: log for slot in self._slots.values() for name, log in slot.service.logs.items()}
 
+    def services(self) -> dict[str, LocalService]:
+        """Return all services by their names."""
+        return {name: slot.service for name, slot in self._slots.items()}
+
     def resting(self) -> dict[str, LocalService]:
         """Return the services that rest, by their names."""
         return {name: slot.service for name, slot in self._slots.items() if slot.service.rests}

@@ -15,18 +15,24 @@ from noctaya_service.process.threads import in_daemon_thread
 from noctaya_cli.local.directory.request_files import asked_services, is_request, service_of
 from noctaya_cli.local.gateway.process import Gateway
 from noctaya_cli.local.inputs.snapshot import Snapshot, take_snapshot
+from noctaya_cli.local.journal.changes import Changes
 from noctaya_cli.local.journal.events import EventLog
 from noctaya_cli.local.observe.gateway_watch import STATS_INTERVAL
 from noctaya_cli.local.reload.fleet import Fleet
 
 FILES_INTERVAL: Final = 0.2
 """Seconds between two looks for what commands ask, while the system gives no watch."""
+CLOCK_INTERVAL: Final = 1.0
+"""The most seconds between two looks at the wall clock while a schedule, a pin or a sleep has an end.
+
+One long timer would be late after the machine was suspended or its clock was set, and neither sends an event.
+"""
 SERVICES_PER_SECOND: Final = 100
 """The most whose numbers are read. No request waits for this."""
 
 
 class Lookout:
-    """Wakes a service when a command asks something of it, or the gateway has other numbers for it.
+    """Wakes a service for a command, at the end of an override, or when the gateway has other numbers.
 
     `directory` is the run's.
     """
@@ -43,6 +49,7 @@ class Lookout:
         """Watch until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._follow_commands())
+            group.create_task(self._follow_clock())
             group.create_task(self._follow_gateway())
 
     async def _follow_commands(self) -> None:
@@ -50,9 +57,20 @@ class Lookout:
             while True:
                 names = await files.wait()
                 if asked := set(map(service_of, names)) or asked_services(self._directory):
-                    resting = self._fleet.resting()
-                    for name in asked & resting.keys():
-                        resting[name].wake()
+                    services = self._fleet.services()
+                    for name in asked & services.keys():
+                        services[name].look_at_overrides()
+
+    async def _follow_clock(self) -> None:
+        changes = Changes(self._events)
+        while True:
+            pauses = []
+            for service in self._fleet.services().values():
+                if (seconds := service.override_seconds) == 0:
+                    service.look_at_overrides()
+                if seconds is not None:
+                    pauses.append(min(seconds, CLOCK_INTERVAL))
+            await (asyncio.sleep(min(pauses)) if pauses else changes.wait(at_least=FILES_INTERVAL))
 
     async def _follow_gateway(self) -> None:
         """Read the numbers after a sign of change: the gateway has written, a key file has, or the run."""

@@ -24,7 +24,7 @@ from noctaya_cli.local.scaling.room import HERE, RESOURCE
 STEP_INTERVAL: Final = 0.05
 """Seconds between two looks while a stop goes on."""
 INTERVAL: Final = 0.2
-"""Seconds between two looks. One long timer would be late after the machine was suspended."""
+"""Seconds between two looks while a service is in use."""
 
 
 class OverrideClock:
@@ -51,11 +51,25 @@ class OverrideClock:
     async def run(self) -> None:
         """Follow the clock until cancelled."""
         while True:
-            now, keep, expires = self._now(), self._keep(), self.override.agenda.expires
-            in_force = keep if keep is not None and keep.holds(now) else None
-            if in_force != self.override.keep or (expires and not self._computed_at <= now < expires):
-                self.update(self._windows)
+            self.look()
             await asyncio.sleep(INTERVAL)
+
+    def look(self) -> None:
+        """Take up what the clock and `keep` say now."""
+        now, keep = self._now(), self._keep()
+        in_force = keep if keep is not None and keep.holds(now) else None
+        if in_force != self.override.keep or self.seconds_left() == 0:
+            self.update(self._windows)
+
+    def seconds_left(self) -> float | None:
+        """Say for how long the override holds by the wall clock; None if no time ends it."""
+        keep = self.override.keep
+        ends = [end for end in (self.override.agenda.expires, keep and keep.until) if end]
+        if not ends:
+            return None
+        now = self._now()
+        was_set_back = now < self._computed_at
+        return 0 if was_set_back else max((min(ends) - now).total_seconds(), 0)
 
     def update(self, windows: Sequence[Window]) -> None:
         """Compute the override anew, with these schedules from now on."""
