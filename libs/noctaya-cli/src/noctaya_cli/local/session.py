@@ -329,8 +329,8 @@ async def run_plans(
 
 def report_jobs(fleet: Fleet, run_file: RunFile, view: LiveView | PlainLines, events: EventLog) -> list[Job]:
     """Make the jobs that keep the run's file and its picture up to date."""
-    reporters = [run_file, view] if isinstance(view, LiveView) else [run_file]
-    return [partial(each.run, Changes(events, is_busy=lambda: bool(fleet.working()))) for each in reporters]
+    runs = [run_file.run, view.run] if isinstance(view, LiveView) else [run_file.run]
+    return [partial(run, Changes(events, is_busy=lambda: bool(fleet.working()))) for run in runs]
 
 
 def watch_devices(
