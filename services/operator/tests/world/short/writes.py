@@ -40,7 +40,8 @@ _PREFIXES = re.compile(rf"^(metadata|spec)\.|(?<=template\.)(metadata|spec)\.|{r
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+(Z|\+00:00)")
 _POD = re.compile(r"[a-z][a-z0-9-]+")
 _UNIX_TIME = re.compile(r"\b179[56]\d{6}(\.\d+)?\b")
-_ARBITRARY = re.compile(r"uid-\w+|\b[0-9a-f]{8,}\b|\b10\.\d+\.\d+\.\d+|\be[JN][\w+/=]{12,}")
+_UUID = r"\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b"
+_ARBITRARY = re.compile(_UUID + r"|uid-\w+|\b[0-9a-f]{8,}\b|\b10\.\d+\.\d+\.\d+|\be[JN][\w+/=]{12,}")
 """Uids, hashes, addresses, and what zlib has packed."""
 _AMOUNT = re.compile(r"\b([\d.]+ ?(h|min|ms|m|s|[KMG]iB|B))+\b")
 _TIMED = re.compile(
