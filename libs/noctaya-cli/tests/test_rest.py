@@ -116,14 +116,14 @@ async def resting(
 
 async def test_the_work_at_rest_does_not_grow_with_the_services(tmp_path: Path) -> None:
     async with resting(tmp_path, 20) as (fleet, gateway):
-        await eventually(lambda: gateway.asked["all"])
+        # Once all has settled, the lookout asks for one service, to see that the gateway doesn't hang.
+        await eventually(lambda: gateway.asked["all"] and gateway.asked["m0"] >= 3)
         assert gateway.asked["describe"] <= 3
         statuses = fleet.statuses()
-        assert gateway.asked["m0"] == 1
+        assert gateway.asked["m1"] == 1
         gateway.asked.clear()
-        await eventually(lambda: gateway.asked["m0"] >= 3)  # which shows that the gateway doesn't hang
-        assert gateway.asked.keys() <= {"m0", "all", "describe"}
-        assert gateway.asked["all"] <= 1
+        await eventually(lambda: gateway.asked["m0"] >= 2)
+        assert gateway.asked.keys() == {"m0"}
         assert all(now is before for now, before in zip(fleet.statuses(), statuses, strict=True))
 
 
