@@ -8,7 +8,7 @@ import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 import pytest
 import uvloop
@@ -218,6 +218,60 @@ def test_only_names_that_count_end_a_wait(tmp_path: Path, run: Run) -> None:
             assert await events.wait(PATIENCE) == {"b"}
 
     run(follow())
+
+
+class CountingLoop(uvloop.Loop):
+    """Notes the name of each event that the process has to handle."""
+
+    names: ClassVar[list[bytes]] = []
+
+    def _monitor_fs(self, path: str, callback: Any) -> Any:
+        def note(name: bytes, kind: object) -> None:
+            self.names.append(name)
+            callback(name, kind)
+
+        return super()._monitor_fs(path, note)
+
+
+@pytest.fixture
+def handled(monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
+    monkeypatch.setattr(uvloop, "Loop", CountingLoop)
+    monkeypatch.setattr(CountingLoop, "names", [])
+    return CountingLoop.names
+
+
+def test_a_busy_folder_is_polled_and_its_events_cost_no_more(
+    tmp_path: Path, run: Run, handled: list[bytes], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(file_events, "MOST_EVENTS", 5)
+
+    async def follow() -> None:
+        async with reading(tmp_path / "a", interval=0.01) as reader:
+            await reader.sees(None)
+            for number in range(50):
+                (tmp_path / f"download-{number}").touch()
+            for text in ("one", "two"):
+                (tmp_path / "a").write_text(text)
+                await reader.sees(text)
+
+    run(follow())
+    assert len(handled) == 5
+
+
+def test_a_file_that_grows_sends_one_event_for_each_look(
+    tmp_path: Path, run: Run, handled: list[bytes]
+) -> None:
+    (log := tmp_path / "log").touch()
+
+    async def follow() -> None:
+        with FileEvents(lambda: [log], interval=NEVER) as events, log.open("ab", buffering=0) as file:
+            await events.wait()
+            file.write(b"one")
+            file.write(b"two")
+            await events.wait(PATIENCE)
+
+    run(follow())
+    assert handled == [b"log"]
 
 
 def test_a_mount_that_hangs_in_the_thread_leaves_the_others_polling(

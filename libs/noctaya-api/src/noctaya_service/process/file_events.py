@@ -4,7 +4,7 @@ The gateway and `noctaya run` look at their files, wait here, and look again. An
 look: what has changed is for the caller to find out. The events come from libuv, the library below uvloop.
 
 A file system may send no events, as one of another machine does, so each wait ends after `SLOW_POLL`. If the
-system gives no watch at all, each wait ends after the caller's `interval`.
+system gives no watch, or a folder is too busy to listen to, each wait ends after the caller's `interval`.
 """
 
 from __future__ import annotations
@@ -24,6 +24,8 @@ from typing import Any, Final, NamedTuple, Protocol, Self
 
 SLOW_POLL: Final = 10.0
 """Seconds after which a change is noticed for which no event has come."""
+MOST_EVENTS: Final = 500
+"""After so many, polling is cheaper until the next slow poll. A download sends one for each write."""
 SWAPPED: Final = "..data"
 """The link through which all files of a Kubernetes volume are reached. The kubelet replaces it."""
 _THREAD_TIMEOUT: Final = 1.0
@@ -40,6 +42,8 @@ class Order(NamedTuple):
     """Gets such a name."""
     on_path: Callable[[], object]
     """Is called when one of the `paths` has changed itself, or may lead elsewhere."""
+    on_flood: Callable[[], object]
+    """Is called when the listener has given up its watches after `MOST_EVENTS`."""
 
 
 class Listener(Protocol):
@@ -57,6 +61,7 @@ class LoopListener:
 
     def __init__(self) -> None:
         self._watches: list[asyncio.Handle] = []
+        self._events = 0
 
     async def listen(self, order: Order) -> bool:
         """See Listener."""
@@ -65,6 +70,7 @@ class LoopListener:
     def watch(self, order: Order) -> bool:
         """Do as `listen` does, from a callback of the loop."""
         self.close()
+        self._events = 0
         # uvloop has no public name for libuv's watches.
         monitor = getattr(asyncio.get_running_loop(), "_monitor_fs", None)
         if monitor is None:
@@ -76,7 +82,7 @@ class LoopListener:
         is_complete = True
         for path, place in places.items():
             try:
-                self._watches.append(monitor(path, partial(_pass_on, order, place)))
+                self._watches.append(monitor(path, partial(self._pass_on, order, place)))
             except (OSError, ValueError):  # no watch is free, or the place can't be read
                 is_complete = False
         if _places_of(order.paths) != places:  # it has changed before its watch began
@@ -87,6 +93,18 @@ class LoopListener:
         """See Listener."""
         while self._watches:
             self._watches.pop().cancel()
+
+    def _pass_on(self, order: Order, place: _Place, file: bytes | None, _kind: Any) -> None:
+        name = os.fsdecode(file or b"")
+        self._events += 1
+        if not name or name in place.steps:
+            self.close()  # the caller sets new watches, and a file that grows would only repeat itself
+            order.on_path()
+        elif self._events >= MOST_EVENTS:
+            self.close()
+            order.on_flood()
+        elif place.is_target and order.counts(name):
+            order.on_entry(name)
 
 
 class _ThreadListener:
@@ -101,6 +119,7 @@ class _ThreadListener:
         relayed = order._replace(
             on_entry=partial(_call_in, caller, order.on_entry),
             on_path=partial(_call_in, caller, order.on_path),
+            on_flood=partial(_call_in, caller, order.on_flood),
         )
         listening: Future[bool] = Future()
         listening.set_running_or_notify_cancel()
@@ -165,6 +184,7 @@ class FileEvents:
         self._listener = LISTENER.get()()
         self._followed: frozenset[Path] | None = None
         self._is_heard = False
+        """Whether events tell of all paths."""
         self._renew_at = self._looked_at = -math.inf
         self._names: set[str] = set()
         self._woken = asyncio.Event()
@@ -192,12 +212,14 @@ class FileEvents:
         self._woken.clear()
         names, self._names = self._names, set()
         if paths == self._followed and clock() < self._renew_at:
-            return names
+            return names if self._is_heard else set()
         # A watch stays with its inode, while a path may lead to another one by now.
         self._renew_at = clock() + SLOW_POLL
         self._followed = None
-        order = Order(paths, self._counts, on_entry=self._entry_changed, on_path=self._path_changed)
-        self._is_heard = await self._listener.listen(order)
+        self._is_heard = True  # first, since a flood may be told before the listener's answer
+        order = Order(paths, self._counts, self._entry_changed, self._path_changed, self._flooded)
+        if not await self._listener.listen(order):
+            self._is_heard = False
         self._followed = paths
         return set()
 
@@ -219,6 +241,10 @@ class FileEvents:
         self._renew_at = -math.inf
         self._woken.set()
 
+    def _flooded(self) -> None:
+        self._is_heard = False
+        self._woken.set()
+
 
 class _Place(NamedTuple):
     """A file or folder that gets a watch."""
@@ -226,14 +252,6 @@ class _Place(NamedTuple):
     steps: set[str]
     """The names in it that decide where a path leads, and its own name, which stands for itself."""
     is_target: bool
-
-
-def _pass_on(order: Order, place: _Place, file: bytes | None, _kind: Any) -> None:
-    name = os.fsdecode(file or b"")
-    if not name or name in place.steps:
-        order.on_path()
-    elif place.is_target and order.counts(name):
-        order.on_entry(name)
 
 
 def _places_of(paths: Iterable[Path]) -> dict[str, _Place]:
