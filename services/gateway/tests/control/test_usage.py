@@ -99,6 +99,23 @@ async def test_usage_is_saved_while_requests_come_and_once_after_the_last() -> N
     assert saves == [True, True, False]
 
 
+async def test_the_usage_of_a_service_is_saved_that_goes_right_after_its_first_request(
+    tmp_path: Path,
+) -> None:
+    service, path, in_use = make_service("used"), tmp_path / "usage.sqlite", asyncio.Event()
+    services = [service]
+    saver = UsageSaver(path, services, run="run")
+    in_use.set()
+    saving = asyncio.create_task(saver.run(in_use))
+    await asyncio.sleep(0)
+    service.limits.enter(WEB).release(Usage(2, 3))
+    services.clear()
+    saving.cancel()
+    await saver.save(last=True)
+    with transaction(path, write=False) as database:
+        assert database.execute("SELECT label, requests FROM traffic").fetchall() == [("web", 1)]
+
+
 async def test_the_page_has_the_sums_by_key_of_the_services_that_were_used() -> None:
     used, new = make_service("used"), make_service("new")
     used.limits.enter(WEB).release(Usage(10, 4), 2.5)

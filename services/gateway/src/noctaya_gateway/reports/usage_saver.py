@@ -36,6 +36,7 @@ class UsageSaver:
         """Save every `INTERVAL` while the gateway is `in_use`, and once after that, until cancelled."""
         while True:
             await in_use.wait()
+            self._note_services()  # one may be removed before the first save
             is_behind = True
             while is_behind:
                 await asyncio.sleep(INTERVAL)
@@ -53,8 +54,7 @@ class UsageSaver:
     async def save(self, *, last: bool = False) -> None:
         """Write what has ended since the previous call."""
         time_slice = TimeSlice()
-        for service in self._services:
-            self._saved.setdefault(service, {})
+        self._note_services()
         for service, saved in list(self._saved.items()):
             self._collect(service, saved)
             self._collect_variants(service, saved)
@@ -62,6 +62,10 @@ class UsageSaver:
                 self._saved.pop(service, None)
             await time_slice.pause()
         await self._writer.flush(last=last)
+
+    def _note_services(self) -> None:
+        for service in self._services:
+            self._saved.setdefault(service, {})
 
     def _collect(self, service: Service, saved: dict[str, Numbers]) -> None:
         for key, tally in service.limits.tallies().items():
