@@ -13,6 +13,7 @@ import pytest
 from noctaya_api.gateway_services import ListedService, ServiceState
 from noctaya_api.keep import parse_keep, time_text
 from noctaya_api.v1alpha1.llmservice_schedule import Schedule
+from noctaya_cli.fit.size import Capacity, Memory
 from noctaya_cli.local.directory.request_files import RequestFiles
 from noctaya_cli.local.gateway.process import Listing
 from noctaya_cli.local.inputs.options import RunOptions
@@ -21,7 +22,9 @@ from noctaya_cli.local.journal.timeline import TimelineRecorder
 from noctaya_cli.local.plan.ports import PortPool
 from noctaya_cli.local.reload.fleet import Fleet
 from noctaya_cli.local.reload.lookout import Lookout
+from noctaya_cli.local.replicas.accelerators import Accelerators
 from noctaya_cli.local.report.usage import UsageRecorder
+from noctaya_cli.local.scaling.rotation import Rotation
 from noctaya_cli.local.service import LocalService
 from noctaya_core.scaling.schedules import parse_schedules
 from noctaya_kit import eventually
@@ -137,6 +140,25 @@ async def test_a_command_and_other_numbers_wake_only_their_service(tmp_path: Pat
         await eventually(lambda: fleet.statuses()[0].published.unreadable_keys and requests.stop() is None)
         await eventually(lambda: len(fleet.resting()) == 3)
         assert "m2" not in gateway.asked
+
+
+async def test_numbers_that_change_without_a_sign_are_found_by_the_slow_poll(tmp_path: Path) -> None:
+    async with resting(tmp_path, 2) as (fleet, gateway):
+        await eventually(lambda: gateway.asked["m0"] >= 2)  # the first question was the service's own
+        gateway.numbers["m1"] = QUIET.model_copy(update={"problem": "its keys can't be read"})
+        await eventually(lambda: fleet.statuses()[1].published.unreadable_keys)
+
+
+def test_a_reading_of_the_memory_is_a_change_of_the_run() -> None:
+    """The last one comes after the last engine has ended, when no service looks any more."""
+    events, changes = EventLog(), list[Capacity]()
+    activity = CountingGateway({}).activity
+    rotation = Rotation(Accelerators(1, environment={}), activity=activity, events=events)
+    events.on_change(lambda: changes.append(rotation.limits.capacity))
+    capacity = Capacity(devices=(Memory(total=1 << 30),))
+    rotation.set_capacity(capacity)
+    rotation.set_capacity(capacity)
+    assert changes == [capacity]
 
 
 @pytest.fixture

@@ -230,7 +230,7 @@ class Stock:
     @property
     def _is_settled(self) -> bool:
         """Whether there is nothing to do until a file changes."""
-        if self._checks or self._hung or self.is_awaited or not self._adapters:
+        if self._checks or self._hung or self.is_awaited or self.is_paused or not self._adapters:
             return False
         kept = {folder for result in self.results.values() for folder in result.kept}
         return self._listed <= kept and all(each.due == math.inf for each in self._adapters.values())

@@ -19,6 +19,7 @@ from noctaya_cli.local.journal.changes import Changes
 from noctaya_cli.local.journal.events import EventLog
 from noctaya_cli.local.observe.gateway_watch import STATS_INTERVAL
 from noctaya_cli.local.reload.fleet import Fleet
+from noctaya_cli.local.service import LocalService
 
 FILES_INTERVAL: Final = 0.2
 """Seconds between two looks for what commands ask, while the system gives no watch."""
@@ -89,7 +90,7 @@ class Lookout:
                 files.interval = max(STATS_INTERVAL, len(resting) / SERVICES_PER_SECOND)
                 if not resting:
                     continue
-                if self._is_unsettled or seen != before or not await self._answers(next(iter(resting))):
+                if self._is_unsettled or seen != before or await self._sample_differs(resting):
                     self._is_unsettled = False
                     await self._compare_numbers()
 
@@ -101,9 +102,16 @@ class Lookout:
         paths = sorted(self._telling_files())
         return await in_daemon_thread(lambda: take_snapshot(paths))
 
-    async def _answers(self, service: str) -> bool:
-        """Ask a cheap question, since a gateway that hangs gives no sign."""
-        return await self._gateway.stats(service) is not None
+    async def _sample_differs(self, resting: Mapping[str, LocalService]) -> bool:
+        """Ask a cheap question, since a hang gives no sign, nor does a number that time alone changes.
+
+        The answer has all services of a small run, and one of a large run.
+        """
+        listing = await self._gateway.stats(next(iter(resting)))
+        if listing is None:
+            return True
+        listed = resting.keys() & listing.services.keys()
+        return any(listing.services[name] != resting[name].stats for name in listed)
 
     async def _compare_numbers(self) -> None:
         was_slow = self._gateway.slow

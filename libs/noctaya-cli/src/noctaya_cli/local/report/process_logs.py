@@ -22,7 +22,12 @@ async def follow_logs(
     `logs` returns the files in `directory` of the processes that run now, by the names of those.
     """
     followers: dict[Path, LogFollower] = {}
-    with FileEvents(lambda: [directory], interval=INTERVAL, counts=_is_log, is_paced=True) as files:
+
+    def paths() -> list[Path]:
+        """List each log too, since macOS tells a folder of a write only when the file is closed."""
+        return [directory, *logs().values()]
+
+    with FileEvents(paths, interval=INTERVAL, counts=_is_log, is_paced=True) as files:
         while True:
             for name, path in logs().items():
                 if path not in followers:

@@ -180,6 +180,7 @@ class Rotation:
         if capacity != self.limits.capacity:
             self.limits = replace(self.limits, capacity=capacity)
             self.changed()
+            self._events.changed()  # the run's file shows the memory, also while all services rest
 
     def recount(self, found: Accelerators, capacity: Capacity | None) -> None:
         """Take accelerators that were found after the run began. No replica may be on any of them."""
