@@ -4,13 +4,14 @@ import errno
 import fcntl
 import json
 import os
+import random
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import pytest
 from noctaya_cli.local.directory import port_file
 from noctaya_cli.local.journal.events import EventLog
-from noctaya_cli.local.plan import port_owners
+from noctaya_cli.local.plan import port_owners, ports
 from noctaya_cli.local.plan.ports import LOOPBACK, PortPool, PortUnavailable
 from noctaya_cli.local.reload import own_ports
 from noctaya_cli.local.reload.own_ports import OwnPorts
@@ -66,6 +67,20 @@ def test_a_first_run_gives_the_next_free_ports_to_all_but_the_first_model(comput
     assert computer.serve("abc", computer.begin(pool=pool)) == {"a": 18080, "b": 8082, "c": 8084}
     assert computer.serve("ab", computer.begin(60000)) == {"a": 50000, "b": 60001}
     assert computer.warnings == []
+
+
+def test_the_gateways_other_ports_are_none_that_a_model_has_or_will_get(
+    computer: Computer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    computer.serve("abc")
+    spared = own_ports.ports_to_spare(8080, models=5)
+    assert spared == {18080, *range(8080, 8085)}
+    monkeypatch.setattr(ports, "port_range", lambda: (8080, 8085))
+    monkeypatch.setattr(ports, "check_free", computer.check_free)
+    monkeypatch.setattr(ports, "_claim", lambda port: None)
+    pool = PortPool(random.Random(1), spared=spared)
+    assert pool.take() == 8085
+    assert computer.serve("abcde", computer.begin(pool=pool)) == TODAY | {"e": 8084}
 
 
 def test_ports_stay_through_removals_additions_and_a_new_order(computer: Computer) -> None:

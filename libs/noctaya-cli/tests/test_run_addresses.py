@@ -33,7 +33,7 @@ async def test_an_address_stays_with_its_model_in_the_next_run(run: Run, client:
     (announced,) = await eventually(lambda: run.events("own_address"))
     a = announced["url"]
     assert own_addresses(run) == {"a": a, "b": b, "c": c}
-    assert f"a: for clients that name no model, it is at {a}\n" in run.output
+    await eventually(lambda: f"a: for clients that name no model, it is at {a}\n" in run.output)
     assert (await ask(client, shared)).json()["error"]["code"] == "model_required"
     assert run.end(signal.SIGTERM) == 0
 

@@ -44,6 +44,7 @@ from noctaya_cli.local.plan.sharing import describe_sharing, sleep_warning
 from noctaya_cli.local.reload.fleet import Fleet
 from noctaya_cli.local.reload.lookout import Lookout
 from noctaya_cli.local.reload.new_files import NewFiles
+from noctaya_cli.local.reload.own_ports import ports_to_spare
 from noctaya_cli.local.reload.reloader import Reloader
 from noctaya_cli.local.replicas.accelerators import Accelerators, TooFewVisible
 from noctaya_cli.local.replicas.child import Spawn, base_environment, spawn_guarded
@@ -224,7 +225,7 @@ async def run_plans(
     spawn_gateway: Spawn,
 ) -> None:
     """Run the plans and show them until a signal. `snapshot` is of the files before the plans were made."""
-    pool = PortPool()
+    pool = PortPool(spared=ports_to_spare(options.port, models=len(plans)))
     operations = operations_address(options, plans, pool)
     listen = options.host, shared_port(options.host, options.port, pool)
     directory = _new_directory()

@@ -3,7 +3,7 @@
 import asyncio
 import itertools
 import signal
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from pathlib import Path
 
 from noctaya_cli.local.facts.ending import Exit
@@ -104,8 +104,8 @@ class FakeMachine:
 class Ports(PortPool):
     """Numbers that nothing listens on."""
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, *, spared: Container[int] = ()) -> None:
+        super().__init__(spared=spared)
         self._numbers = itertools.count(1)
 
     def take(self) -> int:

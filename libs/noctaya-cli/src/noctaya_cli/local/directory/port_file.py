@@ -44,7 +44,7 @@ class PortFile:
                 stored = self._read()
             except OSError as error:
                 self._warn_of(error, "use")
-                stored = self._read_unlocked()
+                stored = self.read_unlocked()
                 may_write = False
             else:
                 may_write = True
@@ -53,6 +53,13 @@ class PortFile:
             yield content
             if may_write:
                 self._write(content)
+
+    def read_unlocked(self) -> list[Ownership]:
+        """Read the content, or nothing. The file is replaced as a whole, so a writer does no harm."""
+        try:
+            return _parse(self._path.read_bytes())
+        except (OSError, ValueError, RecursionError):
+            return []
 
     @contextmanager
     def _locked(self) -> Iterator[None]:
@@ -76,13 +83,6 @@ class PortFile:
         except (ValueError, RecursionError):
             aside = self._path.replace(self._path.with_suffix(".damaged"))
             self._warn(f"{self._path} is damaged, {_RISK}. It is now {aside.name}; check your clients' ports")
-            return []
-
-    def _read_unlocked(self) -> list[Ownership]:
-        """The file is replaced as a whole, so it can be read on a read-only disk, or beside a writer."""
-        try:
-            return _parse(self._path.read_bytes())
-        except (OSError, ValueError, RecursionError):
             return []
 
     def _write(self, content: list[Ownership]) -> None:

@@ -9,6 +9,7 @@ import os
 import random
 import socket
 from collections import deque
+from collections.abc import Container
 from pathlib import Path
 
 LOOPBACK = "127.0.0.1"
@@ -63,9 +64,10 @@ def display_host(host: str) -> str:
 
 
 class PortPool:
-    """Free loopback ports, each handed out once until it is given back."""
+    """Free loopback ports, each handed out once until it is given back. `take` leaves `spared` alone."""
 
-    def __init__(self, randomness: random.Random | None = None) -> None:
+    def __init__(self, randomness: random.Random | None = None, *, spared: Container[int] = ()) -> None:
+        self._spared = spared
         self._random = randomness or random.Random()  # noqa: S311 - spreads ports, guards nothing
         self._taken: set[int] = set()
         self._low, self._high = port_range()
@@ -74,7 +76,7 @@ class PortPool:
         """A port nobody listens on. Raises PortUnavailable when none is found in a fair number of tries."""
         for _ in range(TRIES):
             port = self._random.randint(self._low, self._high)
-            if port in self._taken:
+            if port in self._taken or port in self._spared:
                 continue
             try:
                 check_free(LOOPBACK, port)

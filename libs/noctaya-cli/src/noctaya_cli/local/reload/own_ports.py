@@ -15,6 +15,14 @@ from noctaya_cli.models.on_disk.mounts import MountHangs, read_briefly
 from noctaya_cli.state import state_directory
 
 
+def ports_to_spare(shared_port: int, *, models: int) -> set[int]:
+    """List the ports that models have or will get, since the gateway's other ports are chosen before them."""
+    if shared_port == 0:
+        return set()
+    remembered = PortFile(state_directory(), warn=lambda text: None).read_unlocked()
+    return {*(each.port for each in remembered), *range(shared_port, shared_port + models)}
+
+
 class OwnPorts:
     """The own ports of a run on `host`. With a `shared_port` of 0 they are random, and end with the run."""
 
