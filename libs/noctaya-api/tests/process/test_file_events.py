@@ -322,6 +322,18 @@ def test_a_loop_without_events_polls_at_the_callers_interval(tmp_path: Path) -> 
     asyncio.run(follow_two_writes(tmp_path / "a", interval=0.01))
 
 
+@pytest.mark.looptime
+async def test_the_interval_counts_from_the_end_of_a_look(tmp_path: Path) -> None:
+    """Or two intervals would end just before a deadline that a look has set, and a third would follow."""
+    clock = asyncio.get_running_loop().time
+    with FileEvents(lambda: [tmp_path], interval=1, is_paced=True) as events:
+        await events.wait()
+        await asyncio.sleep(0.25)
+        looked_at = clock()
+        await events.wait()
+        assert clock() - looked_at == pytest.approx(1)
+
+
 async def follow_two_writes(file: Path, *, interval: float) -> None:
     async with reading(file, interval=interval) as reader:
         await reader.sees(None)

@@ -185,7 +185,7 @@ class FileEvents:
         self._followed: frozenset[Path] | None = None
         self._is_heard = False
         """Whether events tell of all paths."""
-        self._renew_at = self._looked_at = -math.inf
+        self._renew_at = -math.inf
         self._names: set[str] = set()
         self._woken = asyncio.Event()
 
@@ -208,7 +208,6 @@ class FileEvents:
         paths = frozenset(self._paths())
         if paths == self._followed:
             await self._pause(until=clock() + seconds)
-        self._looked_at = clock()
         self._woken.clear()
         names, self._names = self._names, set()
         if paths == self._followed and clock() < self._renew_at:
@@ -225,9 +224,9 @@ class FileEvents:
 
     async def _pause(self, *, until: float) -> None:
         clock = asyncio.get_running_loop().time
-        next_look = self._looked_at + self.interval
+        next_look = clock() + self.interval
         if self._is_paced:
-            await asyncio.sleep(next_look - clock())
+            await asyncio.sleep(self.interval)
         due = min(until, self._renew_at if self._is_heard else next_look)
         with suppress(TimeoutError):
             async with asyncio.timeout_at(due):
