@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+from dataclasses import replace
 
 import pytest
 from noctaya_cli.deploy.file.planning import file_request
@@ -90,7 +91,10 @@ def test_another_ollama_imports_into_the_models_own_store(host: Host, name: str)
     _, own = plans(host, models(host, f"program: '{program}'"))
     assert own.engine_store is not None
     assert own.engine_store == usual.engine_store
-    assert own.endpoint == usual.endpoint
+    assert replace(own.endpoint, served=usual.endpoint.served) == usual.endpoint
+    assert own.endpoint.served.name == usual.endpoint.served.name
+    assert own.endpoint.served.description.digest == usual.endpoint.served.description.digest
+    assert not own.endpoint.served.description.names_adapters
 
     own.engine_store.mkdir(parents=True)
     environment = own.container.process_environment(port=1, base={"PATH": os.defpath})

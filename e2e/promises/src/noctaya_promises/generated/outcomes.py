@@ -10,20 +10,27 @@ import os
 import re
 import sys
 from collections.abc import Sequence
+from importlib.util import find_spec
 from itertools import combinations, pairwise
 from pathlib import Path
-from typing import TypedDict
+from typing import TYPE_CHECKING, TypedDict
 from unittest.mock import patch
 
 from noctaya_cli.errors import OptionError
-from noctaya_cli.local.apply.cache_exchange import Exchange
-from noctaya_cli.local.inputs.options import RunOptions
 from noctaya_cli.local.plan.gateway_plan import exchange_folder
 from noctaya_cli.local.plan.loading import make_plans
 from noctaya_cli.local.plan.service_plan import ServicePlan
 from noctaya_cli.local.plan.sharing import describe_sharing
-from noctaya_cli.local.start.preparation import with_arguments
 from noctaya_cli.models.settings.declared import GivenSettings
+
+if TYPE_CHECKING or find_spec("noctaya_cli.local.inputs"):
+    from noctaya_cli.local.apply.cache_exchange import Exchange
+    from noctaya_cli.local.inputs.options import RunOptions
+    from noctaya_cli.local.start.preparation import with_arguments
+else:  # a release before 0.13.0
+    from noctaya_cli.local.options import RunOptions
+    from noctaya_cli.local.preparation import with_arguments
+    from noctaya_cli.local.prompt_cache.exchange import Exchange
 
 
 class Served(TypedDict):

@@ -53,7 +53,8 @@ def describe_model(service: LLMService, family: Family, line: CommandLine) -> Mo
         known = known.model_copy(update={"engine": str(family), "capabilities": None, "flagged": ()})
     context = min(FAMILIES[family].settings(line).context, LARGEST_COUNT)
     stated: dict[str, object] = {"context": context or known.context}
-    if known.digest and line.has(Option(FAMILIES[family].naming.adapter_flag)):
+    adapter_flag = FAMILIES[family].naming.adapter_flag
+    if known.digest and adapter_flag and line.has(Option(adapter_flag)):
         stated["names_adapters"] = True
     has = known.capabilities or known.flagged
     given = {option for option, _ in _FLAGS if line.has(option)}
