@@ -133,7 +133,8 @@ class Fallback:
         """Read the fallback of an endpoint."""
         if endpoint.fallback is None:
             return cls()
-        after, overflow_after = endpoint.fallback_after, endpoint.overflow_after
+        after = endpoint.fallback_after
+        overflow_after = endpoint.overflow_after
         return cls(
             model=endpoint.fallback,
             after_ns=0 if after is None else after.nanoseconds,

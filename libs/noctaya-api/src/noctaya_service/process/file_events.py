@@ -183,8 +183,8 @@ class FileEvents:
         self._is_paced = is_paced
         self._listener = LISTENER.get()()
         self._followed: frozenset[Path] | None = None
-        self._is_heard = False
-        """Whether events tell of all paths."""
+        self._watches_all = False
+        """Whether every path has a watch. If not, it polls at `interval`."""
         self._renew_at = -math.inf
         self._names: set[str] = set()
         self._woken = asyncio.Event()
@@ -211,14 +211,14 @@ class FileEvents:
         self._woken.clear()
         names, self._names = self._names, set()
         if paths == self._followed and clock() < self._renew_at:
-            return names if self._is_heard else set()
+            return names if self._watches_all else set()
         # A watch stays with its inode, while a path may lead to another one by now.
         self._renew_at = clock() + SLOW_POLL
         self._followed = None
-        self._is_heard = True  # first, since a flood may be told before the listener's answer
+        self._watches_all = True  # set first, because `_flooded` may clear it before `listen` returns
         order = Order(paths, self._counts, self._entry_changed, self._path_changed, self._flooded)
         if not await self._listener.listen(order):
-            self._is_heard = False
+            self._watches_all = False
         self._followed = paths
         return set()
 
@@ -227,7 +227,7 @@ class FileEvents:
         next_look = clock() + self.interval
         if self._is_paced:
             await asyncio.sleep(self.interval)
-        due = min(until, self._renew_at if self._is_heard else next_look)
+        due = min(until, self._renew_at if self._watches_all else next_look)
         with suppress(TimeoutError):
             async with asyncio.timeout_at(due):
                 await self._woken.wait()
@@ -241,7 +241,7 @@ class FileEvents:
         self._woken.set()
 
     def _flooded(self) -> None:
-        self._is_heard = False
+        self._watches_all = False
         self._woken.set()
 
 

@@ -250,7 +250,8 @@ class Stock:
             self._folders.open()
             note_sources(self._base, sources, kept=kept, removed=removed)
 
-        sources, removed = self._sources, self._removed
+        sources = self._sources
+        removed = self._removed
         kept = self._noted.keys() - removed
         self._removed = set()
         with suppress(OSError):  # the agent reports a cache that can't be written

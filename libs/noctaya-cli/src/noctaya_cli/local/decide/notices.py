@@ -36,7 +36,7 @@ def choose_notice(facts: Facts) -> str:
 
 
 def refusal_by_hold(facts: Facts) -> Refusal | None:
-    """Refuse the waiting requests if the hold on a service will outlast their patience."""
+    """Refuse the waiting requests if a long sleep, a failed download or incomplete files prevent a start."""
     override, prewarm = facts.override, facts.prewarm
     deadline = facts.now + timedelta(seconds=facts.plan.endpoint.activation_timeout)
     if override.asleep and (override.asleep_until is None or override.asleep_until > deadline):
@@ -71,7 +71,7 @@ def _prewarm_notice(prewarm: Prewarm | None) -> str:
 
 
 def _files_notice(files: FileFacts) -> str:
-    """Clients are not told the paths of the files."""
+    """The message for clients, which leaves out the paths of the files."""
     if files.problem:
         return _notice(_FILES_INCOMPLETE, None, state=names.NOTICE_FAILED)
     return _notice("the model's files are being replaced", None) if files.holds else ""

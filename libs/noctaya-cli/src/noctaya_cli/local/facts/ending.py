@@ -1,7 +1,7 @@
 """Why the process of a replica has ended. Pure.
 
-The replica records the cause, and the rules for failures and for memory read it. Whoever shows it to people
-calls `describe_ending`.
+The replica records the cause, and the rules for failures and for memory read it. `describe_ending` makes the
+sentence for logs and the status.
 """
 
 import contextlib

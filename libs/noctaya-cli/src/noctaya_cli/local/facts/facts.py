@@ -27,7 +27,7 @@ class Prewarm:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Orders:
-    """What the slot has told its service."""
+    """The plan and the state that reload/slot.py has set for this service."""
 
     plan: ServicePlan
     has_opened: bool = False
@@ -73,7 +73,7 @@ class ReplicaFacts:
     address: str
     pid: int | None = None
     is_live: bool = True
-    """False once it was told to stop."""
+    """False once its stop has begun."""
     is_ready: bool = False
     was_ready: bool = False
     """Whether its current or last process has ever been ready."""
@@ -194,7 +194,7 @@ class Facts:
 
     @property
     def live(self) -> list[ReplicaFacts]:
-        """The replicas that have not been told to stop."""
+        """The replicas whose stop has not begun."""
         return [replica for replica in self.replicas if replica.is_live]
 
     @property

@@ -79,7 +79,7 @@ class Inbox:
         self.wake()
 
     def announce_turn(self, notice: str) -> None:
-        """Note what the gateway is to be told of a turn or a wait."""
+        """Keep the notice about a turn or a wait, which the next look writes for the gateway."""
         self.turn_notice = notice
         self.wake()
 
